@@ -42,9 +42,11 @@ fn main() {
 /// Runs `work`, and prints its time and its allocations for each of `count` things.
 #[inline(never)]
 fn measure(what: &str, count: usize, work: impl FnOnce()) {
-    let (region, begun) = (Region::new(ALLOCATOR), ProcessTime::now());
+    let region = Region::new(ALLOCATOR);
+    let begun = ProcessTime::now();
     work();
-    let (nanos, change) = (begun.elapsed().as_nanos() / count as u128, region.change());
+    let nanos = begun.elapsed().as_nanos() / count as u128;
+    let change = region.change();
     let allocations = (change.allocations + change.reallocations) * 1000 / count;
     println!("{what:<44} {nanos:>9} ns {allocations:>7} allocations per 1,000");
 }
@@ -87,22 +89,27 @@ fn take(crdt: &mut Crdt, batches: &[Vec<u8>]) {
 /// SET of keys of 16 bytes to values of 64 bytes, and the repair of one.
 fn strings(config: &EngineConfig, names: &[Vec<u8>]) {
     let [mut origin, mut peer] = [1, 2].map(|actor| Crdt::new(config, Actor(actor)));
-    let (mut store, mut client, count) =
-        (Store::new(config.secret), Client::default(), names.len());
+    let mut store = Store::new(config.secret);
+    let mut client = Client::default();
+    let count = names.len();
     for (version, round) in (1..).map(Version).zip(["new", "old"]) {
         measure(&format!("SET of {round} keys, in a plain store"), count, || {
-            let (mut operation, mut places) = (Vec::new(), ArgsBuffer::default());
-            let (steps, visited, bug) = (usize::MAX, &Cell::new(0), Bug::None);
+            let mut operation = Vec::new();
+            let mut places = ArgsBuffer::default();
+            let steps = usize::MAX;
+            let visited = &Cell::new(0);
+            let bug = Bug::None;
             for name in names {
                 let (spec, args) = client.command(&[b"SET", name, &VALUE]);
                 operation.clear();
                 command::encode(spec, Keyspace(0), &args, &mut operation);
-                let (at, reply) =
-                    (Applying { now: NOW, version, steps, visited, bug }, &mut Reply::nowhere());
+                let at = Applying { now: NOW, version, steps, visited, bug };
+                let reply = &mut Reply::nowhere();
                 let _ = command::apply(&operation, at, &mut store, &mut places, reply);
             }
         });
-        let (mut wire, mut ends) = (vec![1; count * 128], Vec::with_capacity(count));
+        let mut wire = vec![1; count * 128];
+        let mut ends = Vec::with_capacity(count);
         wire.clear();
         measure(&format!("SET of {round} keys, at the replica that runs it"), count, || {
             for turn in names.chunks(TURN) {
@@ -137,7 +144,8 @@ fn strings(config: &EngineConfig, names: &[Vec<u8>]) {
 /// One set with many members.
 fn members(config: &EngineConfig, names: &[Vec<u8>]) {
     let [mut origin, mut peer] = [1, 2].map(|actor| Crdt::new(config, Actor(actor)));
-    let (mut client, mut batches) = (Client::default(), Vec::new());
+    let mut client = Client::default();
+    let mut batches = Vec::new();
     measure("SADD to one set, at the replica that runs it", names.len(), || {
         for turn in names.chunks(TURN) {
             for name in turn {
@@ -156,15 +164,20 @@ fn members(config: &EngineConfig, names: &[Vec<u8>]) {
 
 /// Lets a replica learn all from another one, and prints the costs.
 fn compare(what: &str, config: &EngineConfig, source: &Crdt, receiver: &mut Crdt) {
-    let (mut next, mut longest) = (Some(Position::default()), Duration::ZERO);
-    let (mut trips, mut bytes) = (0, 0);
+    let mut next = Some(Position::default());
+    let mut longest = Duration::ZERO;
+    let mut trips = 0;
+    let mut bytes = 0;
     while let Some(at) = next {
-        let (mut ask, mut piece, begun) = (Vec::new(), Vec::new(), ProcessTime::now());
+        let mut ask = Vec::new();
+        let mut piece = Vec::new();
+        let begun = ProcessTime::now();
         receiver.ask(&at, &mut ask);
         source.piece(&ask, config.limits.chunk_bytes, &mut piece).expect("the request is sound");
         let taken = receiver.take_piece(&at, &piece, source.seen(), &mut Vec::new());
         next = taken.expect("the piece is sound").expect("it has this position").next;
-        (trips, bytes) = (trips + 1, bytes + ask.len() + piece.len());
+        trips += 1;
+        bytes = bytes + ask.len() + piece.len();
         longest = longest.max(begun.elapsed());
     }
     assert_eq!(receiver.digest(), source.digest(), "a comparison repairs all");

@@ -13,9 +13,11 @@ pub fn show(WallTime(millis): WallTime) -> String {
     let month =
         months().find(|(_, length)| days.checked_sub(*length).map(|it| days = it).is_none());
     let ((year, month), _) = month.expect("the months do not end");
-    let (hour, minute, second) =
-        (millis / 3_600_000 % 24, millis / 60_000 % 60, millis / 1_000 % 60);
-    let (day, millis) = (days + 1, millis % 1_000);
+    let hour = millis / 3_600_000 % 24;
+    let minute = millis / 60_000 % 60;
+    let second = millis / 1_000 % 60;
+    let day = days + 1;
+    let millis = millis % 1_000;
     format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
 }
 

@@ -117,7 +117,8 @@ impl Capacities {
 
     /// Writes the limit of memory to the log, with its origin.
     pub fn log(&self) {
-        let (set, derived) = (self.state().max_memory, self.derived());
+        let set = self.state().max_memory;
+        let derived = self.derived();
         match (set, self.bound) {
             (0, None) => tracing::warn!("the memory of this machine is unknown: set maxmemory"),
             (0, Some(Bound { bytes, origin, .. })) => {

@@ -89,7 +89,8 @@ mod tests {
     #[test]
     fn a_moment_is_as_far_away_on_both_clocks() {
         let mut clock = Clock::new();
-        let (ahead, before) = (Duration::from_secs(100), Instant::now());
+        let ahead = Duration::from_secs(100);
+        let before = Instant::now();
         let moment = Moment(clock.now().mono.0 + ahead.as_nanos() as u64);
         let there = clock.system(moment);
         assert!(there >= before + ahead.mul_f32(0.99) && there <= Instant::now() + ahead);

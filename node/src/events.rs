@@ -376,7 +376,8 @@ pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
     match event {
         ExtraEvent::Flush(flush) => report_flush(flush, status),
         ExtraEvent::Rise(rise) => {
-            let (to, cause) = (rise.level().0, rise.cause());
+            let to = rise.level().0;
+            let cause = rise.cause();
             tracing::warn!(to, cause, "asks to raise the feature level");
             status.record_event(format!("asks for feature level {to}: {cause}"));
         }
@@ -425,7 +426,8 @@ pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
 /// Logs a flush, with the time that `driftless restore --until` takes to undo it.
 fn report_flush(flush: &Flush, status: &NodeStatus) {
     let Flush { keyspace, user, address, .. } = flush;
-    let (command, at) = (flush.command.to_ascii_uppercase(), crate::calendar::show(flush.at));
+    let command = flush.command.to_ascii_uppercase();
+    let at = crate::calendar::show(flush.at);
     tracing::warn!(%at, user, %address, keyspace = keyspace.0, "a client sent {command}");
     status.record_event(format!("{user} at {address} sent {command}"));
 }
@@ -473,7 +475,8 @@ mod tests {
 
     #[test]
     fn an_event_has_a_text_and_its_fields() {
-        let (partition, node) = (PartitionId(3), NodeId(2));
+        let partition = PartitionId(3);
+        let node = NodeId(2);
         let snapshot = FileId::Snapshot { partition, index: Index(7), second: false };
         let dead = Event::Member { node, liveness: Liveness::Dead, incarnation: 5 };
         let cases = [
@@ -517,7 +520,9 @@ mod tests {
         let (lines, notes) = reported(|status| {
             let mut changes = PartitionChanges::default();
             let mut gather = |at, event| changes.gather(engine, Instant(at), &event, status);
-            let (term, index, why) = (Term(2), Index(3), StepDown::NoQuorum);
+            let term = Term(2);
+            let index = Index(3);
+            let why = StepDown::NoQuorum;
             for partition in (1..=16).map(PartitionId) {
                 gather(5, Event::Leading { partition, term });
             }
@@ -554,7 +559,8 @@ mod tests {
                     changes.gather(engine, Instant(0), &event, status);
                 }
             }
-            let (partition, settled) = (PartitionId(17), WallTime(0));
+            let partition = PartitionId(17);
+            let settled = WallTime(0);
             for tenth in 1..1_000 {
                 let now = Instant(0).plus(Span::millis(100 * tenth));
                 let event = Event::Swept { partition, settled, early: true };

@@ -71,8 +71,10 @@ impl Gossip {
         let mut buffer = vec![0; DATAGRAM_BYTES];
         let mut received: Option<(usize, SocketAddr)> = None;
         let mut leaving = false;
-        let (mut seed, mut updated) = (None, None);
-        let (mut sent, mut levels) = (Vec::new(), Vec::new());
+        let mut seed = None;
+        let mut updated = None;
+        let mut sent = Vec::new();
+        let mut levels = Vec::new();
         loop {
             out.clear();
             let datagram = received.take().and_then(|(length, from)| {
@@ -128,8 +130,8 @@ impl Gossip {
     fn send_addresses(&self, sent: &mut Vec<NodeAddress>) {
         let members = self.cluster.members();
         let addresses = members.map(|member| {
-            let (host, node_port) =
-                (announced_host(&member.about, member.address), member.address.port());
+            let host = announced_host(&member.about, member.address);
+            let node_port = member.address.port();
             let DoorPorts { clients, cluster, .. } = DoorPorts::from_bytes(&member.about);
             NodeAddress { node: member.node, host, port: cluster, clients, node_port }
         });
@@ -153,7 +155,9 @@ impl Gossip {
         }
         let needed = self.status.ring().level();
         for (node, level) in levels.iter().filter(|it| it.1 < needed && !sent.contains(it)) {
-            let (node, speaks, needed) = (node.0, level.0, needed.0);
+            let node = node.0;
+            let speaks = level.0;
+            let needed = needed.0;
             tracing::warn!(node, speaks, needed, "a node is too old for the level of the cluster");
         }
         let shared: Arc<[_]> = levels.as_slice().into();

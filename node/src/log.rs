@@ -153,7 +153,8 @@ fn write_lines() {
 
 /// The usual report would wait for the reader of the log, and so keep a broken node alive.
 fn report_panic(panic: &PanicHookInfo<'_>) {
-    let (thread, backtrace) = (thread::current(), Backtrace::capture());
+    let thread = thread::current();
+    let backtrace = Backtrace::capture();
     let mut text = format!("thread '{}' {panic}", thread.name().unwrap_or_default());
     if backtrace.status() == BacktraceStatus::Captured {
         text = format!("{text}\n{backtrace}");

@@ -284,7 +284,8 @@ mod tests {
     #[cfg(not(madsim))]
     #[test]
     fn a_burst_of_equal_logins_needs_one_place_and_wrong_ones_are_limited() {
-        let (passwords, inbox) = (Passwords::start().expect("it starts"), Inbox::new());
+        let passwords = Passwords::start().expect("it starts");
+        let inbox = Inbox::new();
         let ask = |number, peer: &str, text: &str, against: &[String]| {
             let secrets = vec![secret(password(text), against, false)];
             passwords.ask(&inbox, peer, SecretWork { number, client: ClientId(0), secrets });

@@ -41,7 +41,8 @@ impl Ports {
 
     fn take(&mut self) -> Option<u16> {
         for _ in 0..COUNT {
-            let (offset, address) = (self.next, (Ipv4Addr::LOCALHOST, FIRST + self.next));
+            let offset = self.next;
+            let address = (Ipv4Addr::LOCALHOST, FIRST + self.next);
             self.next = (offset + 1) % COUNT;
             if !offset.is_multiple_of(BLOCK) {
                 // Binding would be no safe test: a process that another thread starts just then
@@ -69,7 +70,8 @@ mod tests {
 
     #[test]
     fn two_processes_never_get_the_same_port() {
-        let (mut both, mut given) = ([Ports::new(), Ports::new()], BTreeSet::new());
+        let mut both = [Ports::new(), Ports::new()];
+        let mut given = BTreeSet::new();
         for turn in 0..3 * usize::from(BLOCK) {
             let port = both[turn % 2].take().expect("the machine has free ports");
             assert!(given.insert(port), "{port} was given twice");

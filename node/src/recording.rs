@@ -136,7 +136,8 @@ impl Queue {
     fn start(folder: PathBuf, limit: u64) -> io::Result<Self> {
         let (taken, waiting, ended) = Default::default();
         let state = Arc::new(State { folder, limit, taken, waiting, ended });
-        let ((blocks, queued), shared) = (mpsc::channel(), state.clone());
+        let (blocks, queued) = mpsc::channel();
+        let shared = state.clone();
         std::thread::Builder::new().name("recording".into()).spawn(move || shared.write(queued))?;
         Ok(Self { state, blocks })
     }
@@ -248,7 +249,8 @@ mod tests {
         let taken = (0..100).take_while(|_| stream.take(vec![7; 4 << 20], false)).count();
         assert_eq!(taken, 16);
         drop(stream);
-        let (mut blocks, mut block) = (Blocks::open(io::BufReader::new(reader)).unwrap(), vec![]);
+        let mut blocks = Blocks::open(io::BufReader::new(reader)).unwrap();
+        let mut block = vec![];
         let read = (0..100).take_while(|_| blocks.read(&mut block).unwrap()).count();
         assert_eq!((read, blocks.torn()), (taken, 0));
     }

@@ -63,7 +63,8 @@ impl RuntimeSettings {
     /// The values that the node starts with.
     pub fn new(settings: &Settings) -> Self {
         let most = settings.own.max_clients as usize;
-        let (capacities, bounds) = (Capacities::new(settings), Bounds::of(settings));
+        let capacities = Capacities::new(settings);
+        let bounds = Bounds::of(settings);
         let engines = usize::from(settings.shared.engines);
         Self {
             admission: Arc::new(Admission::new(engines)),

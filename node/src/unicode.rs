@@ -76,7 +76,8 @@ impl<R: Read> Reader<R> {
         let mut head = Vec::new();
         self.source.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
         let (utf16, rest) = detect(&head)?;
-        (self.has_begun, self.utf16) = (true, utf16);
+        self.has_begun = true;
+        self.utf16 = utf16;
         match &mut self.utf16 {
             Some(utf16) => utf16.convert(rest, self.ready.get_mut())?,
             None => self.ready.get_mut().extend_from_slice(rest),
@@ -112,7 +113,8 @@ impl<R: Read> Read for Reader<R> {
 /// A converter if the text is UTF-16, and the bytes behind the mark. UTF-16 without a mark shows by
 /// the zeros in its first two letters.
 fn detect(bytes: &[u8]) -> Result<(Option<Utf16>, &[u8]), NotText> {
-    let (little, big) = (Utf16::new(u16::from_le_bytes), Utf16::new(u16::from_be_bytes));
+    let little = Utf16::new(u16::from_le_bytes);
+    let big = Utf16::new(u16::from_be_bytes);
     Ok(match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(NotText::Utf32),
         [0xef, 0xbb, 0xbf, rest @ ..] => (None, rest),

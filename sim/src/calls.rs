@@ -40,7 +40,8 @@ fn public_methods(machine: &str, path: &Path) -> Vec<String> {
         let entries = fs::read_dir(path).expect("it is a folder").flatten();
         return entries.flat_map(|it| public_methods(machine, &it.path())).collect();
     }
-    let (mut methods, mut is_within) = (Vec::new(), false);
+    let mut methods = Vec::new();
+    let mut is_within = false;
     for line in fs::read_to_string(path).expect("it is text").lines() {
         let mut words = line.split([' ', '<', '(']);
         if line.starts_with("impl") || line == "}" {

@@ -46,7 +46,8 @@ impl Clock {
         if mono.0 <= self.mono_at(now) {
             return now;
         }
-        let (ahead, rate) = (mono.0 - self.mono, (1_000_000 + self.ppm) as u64);
+        let ahead = mono.0 - self.mono;
+        let rate = (1_000_000 + self.ppm) as u64;
         // A wide division is slow, and only needed for deadlines in the far future.
         let span = ahead.checked_mul(1_000_000).map_or_else(
             || (u128::from(ahead) * 1_000_000).div_ceil(u128::from(rate)),

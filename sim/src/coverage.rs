@@ -289,7 +289,8 @@ mod tests {
 
     #[test]
     fn a_state_is_never_reached_until_one_run_counts_it() {
-        let (mut sum, mut run) = (Coverage::default(), Coverage::default());
+        let mut sum = Coverage::default();
+        let mut run = Coverage::default();
         Tally::begin_run();
         Rare::ScriptMissing.count();
         run.collect_tally();

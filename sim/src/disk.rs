@@ -153,7 +153,8 @@ impl Disk {
 
     /// Takes zeros ahead of the log. A power cut tears them like any other write.
     pub(crate) fn pad(&mut self, id: FileId, zeros: Range<u64>) {
-        let (offset, bytes) = (zeros.start, vec![0; (zeros.end - zeros.start) as usize]);
+        let offset = zeros.start;
+        let bytes = vec![0; (zeros.end - zeros.start) as usize];
         let write = Pending { offset, bytes, known_synced: 0, is_padding: true };
         self.file_or_new(id).pending.push_back(write);
     }
@@ -265,8 +266,10 @@ impl Disk {
 
     /// Removes everything.
     pub fn wipe(&mut self) {
-        (self.changed, self.was_damaged) = (true, true);
-        (self.retained, self.synced_end) = (Retained::default(), None);
+        self.changed = true;
+        self.was_damaged = true;
+        self.retained = Retained::default();
+        self.synced_end = None;
         self.files.clear();
         self.removed.clear();
     }
@@ -283,7 +286,8 @@ impl Disk {
         self.wipe();
         self.synced_end = self.copied_end;
         for (id, durable) in self.copied.clone() {
-            let (synced, provable) = (durable.len(), durable.len());
+            let synced = durable.len();
+            let provable = durable.len();
             self.files.push(File { durable, named: true, synced, provable, ..File::new(id) });
         }
     }
@@ -326,7 +330,8 @@ impl Disk {
         }
         let chosen = chance.up_to(count - 1) as usize;
         let file = self.files.iter_mut().filter(|file| can(file)).nth(chosen)?;
-        (self.changed, self.was_damaged) = (true, true);
+        self.changed = true;
+        self.was_damaged = true;
         let at = file.damage(how, chance);
         Some((file.id, at as u64))
     }
@@ -405,7 +410,9 @@ impl Disk {
         // Mostly only the last few records.
         let most = if chance.chance(3, 4) { last.min(SECTOR) } else { last };
         let at = last - chance.up_to(most as u64) as usize;
-        (self.changed, self.was_damaged, file.cached) = (true, true, None);
+        self.changed = true;
+        self.was_damaged = true;
+        file.cached = None;
         match chance.up_to(4) {
             0 => {
                 self.files.remove(place);

@@ -167,7 +167,8 @@ impl Changes {
             options.faults.weights[fault as usize] = FREQUENT;
             // A calm cluster may give no error, because it has no faults.
             if let Some(elastic) = options.elastic.as_mut().filter(|it| it.calm) {
-                (elastic.calm, options.faults.gap) = (false, SECOND);
+                elastic.calm = false;
+                options.faults.gap = SECOND;
             }
         }
         options
@@ -389,14 +390,16 @@ fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, St
 }
 
 fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode, String> {
-    let (bugs, witnesses) = (planted::select(only), flaws::select(only));
+    let bugs = planted::select(only);
+    let witnesses = flaws::select(only);
     if bugs.is_empty() && witnesses.is_empty() {
         return Err("unknown bug; `planted` without `--only` lists and plays all".into());
     }
     say!("{:<26} {:>8}  checker", "bug", "seed");
     let mut missed = 0;
     for witness in witnesses {
-        let (name, problem) = (format!("{:?}", witness.flaw), witness.check().err());
+        let name = format!("{:?}", witness.flaw);
+        let problem = witness.check().err();
         say!("{name:<26} {:>8}  {}", "-", problem.as_deref().unwrap_or(witness.finder));
         missed += u32::from(problem.is_some());
     }

@@ -96,7 +96,8 @@ impl std::fmt::Display for Meetings {
             "seeds in which features met", "in a run", "on a key"
         )?;
         for (one, other) in Feature::pairs() {
-            let (in_run, on_key) = (self.in_run(one, other), self.on_key(one, other));
+            let in_run = self.in_run(one, other);
+            let on_key = self.on_key(one, other);
             let pair = format!("{one:?} + {other:?}");
             write!(formatter, "\n  {pair:<34}{in_run:>12}{on_key:>12}")?;
         }
@@ -115,13 +116,16 @@ impl Encounters {
     pub(crate) fn note(&mut self, now: Time, key: Key<'_>, feature: Feature, met: &mut Meetings) {
         let one = feature as usize;
         let last = self.keys.entry((key.keyspace, key.name.to_vec())).or_default();
-        (last[one], met.in_run[one][one]) = (Some(now), 1);
+        last[one] = Some(now);
+        met.in_run[one][one] = 1;
         for (other, last) in last.iter().enumerate() {
             if met.in_run[other][other] > 0 {
-                (met.in_run[one][other], met.in_run[other][one]) = (1, 1);
+                met.in_run[one][other] = 1;
+                met.in_run[other][one] = 1;
             }
             if last.is_some_and(|at| now - at <= WITHIN) {
-                (met.on_key[one][other], met.on_key[other][one]) = (1, 1);
+                met.on_key[one][other] = 1;
+                met.on_key[other][one] = 1;
             }
         }
     }
@@ -134,7 +138,8 @@ mod tests {
 
     #[test]
     fn features_meet_on_a_key_only_at_about_the_same_time() {
-        let (mut encounters, mut met) = (Encounters::default(), Meetings::default());
+        let mut encounters = Encounters::default();
+        let mut met = Meetings::default();
         let events =
             [(0, "a", Script), (1, "a", Deadline), (2, "b", Move), (2 * SECOND, "a", Eviction)];
         for (now, name, feature) in events {

@@ -394,8 +394,11 @@ impl Network {
         self.without_datagrams = Links::NONE;
         self.broken = Links::NONE;
         let settings = &mut self.settings;
-        (settings.loss, settings.duplication, settings.corruption) = (0, 0, 0);
-        (settings.tail, settings.splitting) = (0, 0);
+        settings.loss = 0;
+        settings.duplication = 0;
+        settings.corruption = 0;
+        settings.tail = 0;
+        settings.splitting = 0;
         for state in &mut self.state {
             state.waiting = 0;
             state.free_at = 0;

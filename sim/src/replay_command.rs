@@ -16,7 +16,8 @@ pub(crate) fn recordings(paths: &[PathBuf], view: &View) -> Result<ExitCode, Str
     let report = recording::replay(paths, &mut trace, view.window())?;
     view.print(&trace, true);
     say!("time 0 is {} ms after 1970", report.start_ms);
-    let (mut differences, mut errors) = (Vec::new(), Vec::new());
+    let mut differences = Vec::new();
+    let mut errors = Vec::new();
     for Replayed { path, turns, hash, torn, stop, .. } in &report.files {
         let path = path.display();
         match stop {

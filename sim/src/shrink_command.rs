@@ -35,7 +35,8 @@ pub(crate) struct Shrink {
 
 impl Shrink {
     pub(crate) fn run(&self) -> Result<ExitCode, String> {
-        let (seed, mut options) = (self.seed, self.changes.world(self.seed));
+        let seed = self.seed;
+        let mut options = self.changes.world(self.seed);
         if let Some(name) = &self.bug {
             options.bug = bug_named(name)?;
         }
@@ -90,7 +91,8 @@ impl Refresh {
         let mut bugs = if named.is_empty() { select(None) } else { named };
         bugs.retain(|planted| planted.scenario.is_none());
         let old = Record::read(&self.root)?;
-        let (new, next) = (Mutex::new(old.clone()), AtomicUsize::new(0));
+        let new = Mutex::new(old.clone());
+        let next = AtomicUsize::new(0);
         let work = || {
             let mut missed = 0;
             while let Some(planted) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {

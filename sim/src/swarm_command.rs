@@ -114,12 +114,14 @@ impl Swarm {
             report.send((seed, finding.clone())).expect("the receiver outlives the swarm");
             ControlFlow::Continue(())
         };
-        let (seeds, jobs) = (self.seeds.clone(), threads(self.jobs));
+        let seeds = self.seeds.clone();
+        let jobs = threads(self.jobs);
         let sum = swarm_until(seeds, jobs, &|seed| self.draw(seed), &|_| bar.inc(1), &on_failure);
         bar.finish_and_clear();
         let (after, peak) = usage();
         let failed: BTreeMap<_, _> = reports.try_iter().chain(sum.failed.clone()).collect();
-        let (causes, failure) = (causes(&failed), self.verdict(&sum).err());
+        let causes = causes(&failed);
+        let failure = self.verdict(&sum).err();
         if self.json {
             say!("{}", self.as_json(&sum, after - before, failure.as_deref(), &causes));
         } else {
@@ -162,8 +164,9 @@ impl Swarm {
     /// `Err` says why the swarm fails.
     fn verdict(&self, sum: &Summary) -> Result<(), String> {
         if let Some((seed, finding)) = &sum.failed {
-            let (checker, what, command) =
-                (&finding.checker, details(finding), self.reproduce(*seed));
+            let checker = &finding.checker;
+            let what = details(finding);
+            let command = self.reproduce(*seed);
             return Err(format!(
                 "VIOLATION in seed {seed}, {checker}: {what}\nto reproduce it: {command}"
             ));
@@ -213,7 +216,8 @@ impl Swarm {
 
     fn print_cause(&self, Cause { seeds, finding, .. }: &Cause) {
         let named: Vec<_> = seeds.iter().take(MOST_NAMED).map(u64::to_string).collect();
-        let (count, more) = (seeds.len(), if seeds.len() > MOST_NAMED { " ..." } else { "" });
+        let count = seeds.len();
+        let more = if seeds.len() > MOST_NAMED { " ..." } else { "" };
         let plural = if count == 1 { "" } else { "s" };
         say!("\n{} in {count} seed{plural}: {}{more}", finding.checker, named.join(" "));
         say!("  {}\n  {}", details(finding), self.reproduce(seeds[0]));
@@ -283,7 +287,8 @@ pub(crate) fn print_excuses(coverage: &Coverage) {
 pub(crate) fn seed_range(text: &str) -> Result<Range<u64>, String> {
     let (first, last) = text.split_once("..").ok_or("expected seeds as A..B")?;
     let number = |text: &str| text.parse::<u64>().map_err(|_| format!("`{text}` is not a seed"));
-    let (first, last) = (number(first)?, number(last)?);
+    let first = number(first)?;
+    let last = number(last)?;
     if first < last { Ok(first..last) } else { Err("the range is empty".into()) }
 }
 
@@ -324,7 +329,8 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         sum.searched.percent_given_up(),
         sum.searched.operations
     );
-    let (all, missing) = (sum.rows.iter().count(), sum.rows.missing().len());
+    let all = sum.rows.iter().count();
+    let missing = sum.rows.missing().len();
     say!(
         "{} of {all} rows of the command table were applied; \
          the model was unsure after {} of {} writes",

@@ -79,7 +79,8 @@ impl View {
     ) -> Result<(), String> {
         let Some(file) = &self.html else { return Ok(()) };
         let mut filter = self.filter();
-        (filter.details, filter.state) = (true, true);
+        filter.details = true;
+        filter.state = true;
         let page = trace.page(title, settings, &filter);
         fs::write(file, page).map_err(|error| format!("{}: {error}", file.display()))
     }
@@ -110,7 +111,8 @@ impl View {
         filter.nodes.clone_from(&self.node);
         filter.clients.clone_from(&self.client);
         filter.partitions.clone_from(&self.partition);
-        (filter.from, filter.until) = (self.from, self.until);
+        filter.from = self.from;
+        filter.until = self.until;
         filter
     }
 }

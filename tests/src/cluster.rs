@@ -131,7 +131,8 @@ impl Cluster {
     /// Gives all nodes the arguments of founders that know each other, and these.
     pub fn set_founders(&mut self, arguments: &[&str]) {
         let peers: Vec<_> = (0..self.len()).map(|at| self.nodes_address(at).to_string()).collect();
-        let (peers, total) = (peers.join(","), self.len().to_string());
+        let peers = peers.join(",");
+        let total = self.len().to_string();
         for at in 0..self.len() {
             let number = (at + 1).to_string();
             let founder = ["--node-num", &number, "--total-nodes", &total, "--peers", &peers];
@@ -174,7 +175,8 @@ impl Cluster {
     /// own, and the first node's port for Redis clients.
     pub fn join_from_another_host(&mut self) -> usize {
         let host = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + self.len() as u32);
-        let (port, program) = (self.nodes[0].port, self.nodes[0].program.clone());
+        let port = self.nodes[0].port;
+        let program = self.nodes[0].program.clone();
         let node = Node { program, host, port, ..Node::new() };
         self.add(node, &["--bind", &host.to_string()])
     }
@@ -383,8 +385,10 @@ impl Cluster {
     }
 
     fn wait_until_listening(&mut self, at: usize) {
-        let (address, last) = (self.address(at), self.grpc_address(at));
-        let (log, identity) = (self.log_path(at), self.data_dir(at).join("node.toml"));
+        let address = self.address(at);
+        let last = self.grpc_address(at);
+        let log = self.log_path(at);
+        let identity = self.data_dir(at).join("node.toml");
         let process = self.nodes[at].process.as_mut().expect("the node was spawned");
         until("the node takes connections", || {
             if let Some(status) = process.try_wait().expect("a child can be asked") {

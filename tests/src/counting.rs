@@ -83,11 +83,13 @@ fn count<C: ConnectionLike>(
     open: impl Fn() -> RedisResult<C>,
     shared: &Shared,
 ) -> Counted {
-    let (mut counted, mut kept) = (Counted::default(), None);
+    let mut counted = Counted::default();
+    let mut kept = None;
     // The last answer of each counter, and the highest value that it can have.
     let mut bounds = [(0_u64, 0_u64); KEYS as usize];
     while !shared.done.load(Ordering::Acquire) {
-        let (key, begun) = (counted.answered % KEYS, Instant::now());
+        let key = counted.answered % KEYS;
+        let begun = Instant::now();
         let (last, most) = &mut bounds[key as usize];
         let answer = kept.take().map_or_else(&open, Ok).and_then(|mut connection| {
             let answer = cmd("INCR").arg(format!("{name}:{key}")).query::<u64>(&mut connection);
@@ -99,7 +101,8 @@ fn count<C: ConnectionLike>(
         match answer {
             Ok((value, connection)) => {
                 counted.wrong += u64::from(value <= *last || value > *most);
-                (*last, kept) = (value, Some(connection));
+                *last = value;
+                kept = Some(connection);
                 counted.answered += 1;
                 shared.answered.store(counted.answered, Ordering::Release);
             }

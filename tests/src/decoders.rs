@@ -140,7 +140,9 @@ pub fn arguments(bytes: &[u8]) {
 
 fn arguments_samples() -> Vec<Vec<u8>> {
     let sample = |parts: &[&[u8]]| {
-        let (mut buffer, mut text, mut bytes) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut text = Vec::new();
+        let mut bytes = Vec::new();
         buffer.compose(&mut text, parts).put(&mut bytes);
         bytes
     };
@@ -490,14 +492,17 @@ fn ops_samples() -> Vec<Vec<u8>> {
 
 /// The import of a string in two records, a list, and a removal.
 fn import_sample() -> Vec<u8> {
-    let (mut store, mut records) = (Store::new(11), Vec::new());
+    let mut store = Store::new(11);
+    let mut records = Vec::new();
     let key = |name| Key { keyspace: Keyspace(0), name };
     store.set(key(b"k"), b"value", Some(WALL), Version(1));
     store.edit(key(b"l"), Kind::List, None, Version(2), &mut |list| list.push(b"\x02an element"));
     for (name, from) in [(b"k", 0), (b"k", 3), (b"l", 0), (b"a", 0)] {
         store.export(key(name), from, 3, &mut records);
     }
-    let (source, since, attempt) = (PartitionId(1), Epoch(1), (Term(1), 1));
+    let source = PartitionId(1);
+    let since = Epoch(1);
+    let attempt = (Term(1), 1);
     let from = Partitioning::new(source, 2, KeyspaceSet(2)).expect("two partitions are possible");
     let import = command::Import { from, source, since, attempt, number: 0, sealed_at: None };
     encode_words(&[b"ring", b"import", &import.encode(), &records])
@@ -508,7 +513,9 @@ fn encode(line: &str) -> Vec<u8> {
 }
 
 fn encode_words(parts: &[&[u8]]) -> Vec<u8> {
-    let (mut buffer, mut text, mut op) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut text = Vec::new();
+    let mut op = Vec::new();
     let args = buffer.compose(&mut text, parts);
     let spec = command::resolve(&args).expect("the command exists");
     assert!(command::check(spec, &args).is_ok(), "the command is well formed");

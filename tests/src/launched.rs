@@ -70,7 +70,8 @@ impl Launched {
 
     /// Starts the nodes that are not running, and waits until they serve.
     pub fn start_missing(&mut self) {
-        let (nodes, port) = (self.nodes.to_string(), self.first_port.to_string());
+        let nodes = self.nodes.to_string();
+        let port = self.first_port.to_string();
         let wanted = ["start", "--nodes", &nodes, "--first-port", &port, "--detach"];
         let text = self.run(&[&wanted, SEVERAL].concat());
         for line in text.lines() {
@@ -129,7 +130,8 @@ impl Launched {
         let mut lines = text.lines();
         let columns: Vec<&str> = columns(lines.next().expect("the table has a heading"));
         let column = |name| columns.iter().position(|column| *column == name);
-        let (state, leads) = (column("state"), column("leads"));
+        let state = column("state");
+        let leads = column("leads");
         let lag = column("commit lag");
         let row = |line: &str| {
             let cells = self::columns(line);

@@ -71,7 +71,8 @@ impl Load {
         let shared = Arc::new(Shared::default());
         let start = |writer: usize| {
             let ledger = Ledger::new(format!("{name}:w{writer}"));
-            let (urls, shared) = (urls.to_vec(), shared.clone());
+            let urls = urls.to_vec();
+            let shared = shared.clone();
             std::thread::spawn(move || ledger.write(writer % urls.len(), &urls, &shared))
         };
         let writers = (0..writers).map(start).collect();

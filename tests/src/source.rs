@@ -115,7 +115,9 @@ impl Source {
 
 /// The first parts of the paths in `a::b, c::{d, e}, f}...`.
 fn heads_in_braces(list: &str) -> Vec<String> {
-    let (mut heads, mut depth, mut fresh) = (Vec::new(), 0_u32, true);
+    let mut heads = Vec::new();
+    let mut depth = 0_u32;
+    let mut fresh = true;
     for (at, c) in list.char_indices() {
         match c {
             '{' => depth += 1,
@@ -223,11 +225,18 @@ fn follows_word(bytes: &[u8], at: usize) -> bool {
 }
 
 fn block_comment(rest: &[u8]) -> usize {
-    let (mut depth, mut at) = (0_u32, 0);
+    let mut depth = 0_u32;
+    let mut at = 0;
     while at < rest.len() {
         match &rest[at..] {
-            [b'/', b'*', ..] => (depth, at) = (depth + 1, at + 2),
-            [b'*', b'/', ..] => (depth, at) = (depth - 1, at + 2),
+            [b'/', b'*', ..] => {
+                depth += 1;
+                at += 2;
+            }
+            [b'*', b'/', ..] => {
+                depth -= 1;
+                at += 2;
+            }
             _ => at += 1,
         }
         if depth == 0 {

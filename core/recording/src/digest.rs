@@ -76,7 +76,8 @@ impl Digest {
             let bytes = &out.bytes[range.start as usize..range.end as usize];
             hash.rare(&[(to.ip(), to.port())]).bytes(bytes)
         });
-        let (verdicts, events) = (none.rare(&out.liveness), none.rare(&out.events));
+        let verdicts = none.rare(&out.liveness);
+        let events = none.rare(&out.events);
         Self::from_hashes([datagrams, verdicts, none, none, events, none, none.wake(out.wake_at)])
     }
 

@@ -120,7 +120,8 @@ impl<R: BufRead> Blocks<R> {
             return Ok(false);
         }
         let word = |at: usize| u64::from_le_bytes(block[at..at + 8].try_into().expect("8 bytes"));
-        let (length, sum) = (word(0), word(8));
+        let length = word(0);
+        let sum = word(8);
         if **block != frame_with(self.number, length, sum) {
             return Err(ReadError::Damaged(self.start));
         }

@@ -116,23 +116,28 @@ impl From<WalError> for Stop {
 impl<R: BufRead> Player<R> {
     /// Reads the start of a file. `None` if the process ended before it had written that.
     pub fn open(file: R) -> Result<Option<Self>, ReadError> {
-        let (mut blocks, mut block) = (Blocks::open(file)?, Vec::new());
+        let mut blocks = Blocks::open(file)?;
+        let mut block = Vec::new();
         if !blocks.read(&mut block)? {
             return Ok(None);
         }
         let mut rest = block.as_slice();
         let start = guarded(|| match Entry::decode(&mut rest)? {
             Entry::Engine(start) => {
-                let (node, engine, now) = (start.config.node, start.config.engine, start.now);
+                let node = start.config.node;
+                let engine = start.config.engine;
+                let now = start.now;
                 let settings = start.settings().to_vec();
-                let (recovery, extra) = (start.recovery()?, take_config(&mut rest));
+                let recovery = start.recovery()?;
+                let extra = take_config(&mut rest);
                 let has_extra = extra.is_some();
                 let recovery = extra.into_iter().fold(recovery, Recovery::with_extra);
                 let machine = Machine::Recovery(Some(Box::new(recovery)), has_extra);
                 Ok((node, Some(engine), settings, Some(now), machine))
             }
             Entry::Membership(start) => {
-                let (node, out) = (start.config.node, ClusterOutputs::default());
+                let node = start.config.node;
+                let out = ClusterOutputs::default();
                 let cluster = Cluster::new(start.config, start.seed);
                 Ok((node, None, Vec::new(), None, Machine::Membership(Box::new((cluster, out)))))
             }
@@ -141,7 +146,10 @@ impl<R: BufRead> Player<R> {
         let start = start.ok().filter(|start| start.0.is_possible());
         let (node, engine, settings, begun, machine) =
             start.ok_or(ReadError::Malformed(blocks.offset()))?;
-        let (at, origin, turns, hash) = (block.len() - rest.len(), 0, 0, 0);
+        let at = block.len() - rest.len();
+        let origin = 0;
+        let turns = 0;
+        let hash = 0;
         Ok(Some(Self {
             blocks,
             block,
@@ -181,7 +189,8 @@ impl<R: BufRead> Player<R> {
     /// Takes the step that [`Player::next_time`] has found.
     pub fn step(&mut self) -> Result<Played<'_>, ReadError> {
         let malformed = ReadError::Malformed(self.blocks.offset());
-        let (mut rest, mut records) = (&self.block[self.at..], Vec::new());
+        let mut rest = &self.block[self.at..];
+        let mut records = Vec::new();
         let outcome = guarded(|| match Entry::decode(&mut rest)? {
             Entry::Piece { bytes, unreadable, is_last } => {
                 self.machine.feed(FileContent { bytes: bytes.into(), unreadable }, is_last)
@@ -303,7 +312,8 @@ impl Machine {
                 let recovery = recovery.take().filter(|_| inputs.is_empty()).ok_or(Malformed)?;
                 let mut out = Outputs::default();
                 let engine = recovery.finish(now, &mut out)?;
-                let (waiting, has_extra) = (BTreeMap::new(), *has_extra);
+                let waiting = BTreeMap::new();
+                let has_extra = *has_extra;
                 let mut replayed =
                     Replayed { engine, out, has_extra, waiting, works: 0, clients: 0 };
                 let digest = replayed.finish();

@@ -47,7 +47,8 @@ struct Active {
 impl Recorder {
     /// A recorder that fills `sink`.
     pub fn new(sink: Box<dyn Sink>) -> Self {
-        let (now, due) = (Instant(0), Instant(0));
+        let now = Instant(0);
+        let due = Instant(0);
         Self(Some(Box::new(Active {
             sink,
             block: Vec::new(),

@@ -57,9 +57,12 @@ impl Node {
         let (sink, blocks) = mpsc::channel();
         let mut recorder = Recorder::new(Box::new(Memory(sink)));
         let mut config = EngineConfig::new(ClusterId(7), NodeId(1));
-        (config.limits.steps, config.limits.packed_bytes, config.limits.page_bytes) = (50, 64, 128);
+        config.limits.steps = 50;
+        config.limits.packed_bytes = 64;
+        config.limits.page_bytes = 128;
         let placement = Placement::first(&[Site { node: NodeId(1), weight: 100, zone: 0 }], 1, 1);
-        let (me, seed) = (Member::new(NodeId(1)), Seed([3; 32]));
+        let me = Member::new(NodeId(1));
+        let seed = Seed([3; 32]);
         let ring = Ring::found(&placement, vec![me.clone()], <_>::default());
         let now = Now { mono: Instant(1), wall: WallTime(1_800_000_000_000) };
         let budget = Budget::default().with_share(Holder::Log, 7 << 20);
@@ -73,9 +76,11 @@ impl Node {
         let recovery = if form == Form::Former {
             recovery.with_budget(budget)
         } else {
-            let (mut extra, mut clients) = (ExtraConfig::default(), ClientSettings::default());
+            let mut extra = ExtraConfig::default();
+            let mut clients = ClientSettings::default();
             clients.slow_from_us = 0;
-            (extra.budget, extra.clients) = (budget, Some(clients));
+            extra.budget = budget;
+            extra.clients = Some(clients);
             extra.shares_from = Some(1_000);
             recorder.with_extra(recovery, extra)
         };
@@ -110,7 +115,8 @@ impl Node {
 
     fn send(&mut self, client: ClientId, line: &str) {
         let line = format!("{line}\r\n");
-        let (offered, bytes) = (line.len(), line.as_bytes());
+        let offered = line.len();
+        let bytes = line.as_bytes();
         self.turn(|turn| turn.give(&Input::Commands { client, offered, sent: offered, bytes }));
         (0..5).for_each(|_| self.turn(|_| ()));
     }
@@ -166,7 +172,8 @@ fn every_changed_byte_and_every_missing_block_is_an_error() {
         damaged[at] ^= 4;
         assert!(replay(&damaged).is_err(), "byte {at}");
     }
-    let (one, two) = (file_of(&blocks[..1]).len(), file_of(&blocks[..2]).len());
+    let one = file_of(&blocks[..1]).len();
+    let two = file_of(&blocks[..2]).len();
     let error = replay(&[&file[..one], &file[two..]].concat()).unwrap_err();
     assert!(matches!(error, ReadError::Damaged(at) if at == one as u64), "{error}");
 }
@@ -206,7 +213,8 @@ fn the_recording_of_a_panic_replays_it() {
 /// The node's thread finishes before the writes, and the replay does the work after them.
 #[test]
 fn the_store_does_not_notice_when_work_has_finished() {
-    let (mut node, other) = (Node::start(), ClientId(1));
+    let mut node = Node::start();
+    let other = ClientId(1);
     node.turn(|turn| turn.give(&Input::ClientOpened(other)));
     for round in 0..50 {
         let members: Vec<_> = (0..10).map(|at| format!("member-{round}-{at}")).collect();
@@ -226,7 +234,8 @@ fn the_store_does_not_notice_when_work_has_finished() {
 
 /// A node that has got a memory report, and commands whose replies show all further inputs.
 fn reported_in(form: Form) -> Node {
-    let (mut node, mut report) = (Node::start_in(form), Report::default());
+    let mut node = Node::start_in(form);
+    let mut report = Report::default();
     report.evicted_clients = 77;
     let bytes = bincode::serde::encode_to_vec(report, bincode::config::standard()).unwrap();
     node.turn(|turn| match form {
@@ -265,7 +274,8 @@ fn a_recording_in_the_former_form_replays_to_the_same_state() {
 
 #[test]
 fn a_reader_of_entries_skips_the_further_records() {
-    let (mut entries, mut further) = (0, Vec::new());
+    let mut entries = 0;
+    let mut further = Vec::new();
     let blocks = reported_in(Form::Extra).blocks();
     for mut rest in blocks.iter().map(Vec::as_slice) {
         while !rest.is_empty() {
@@ -283,7 +293,8 @@ fn a_reader_of_entries_skips_the_further_records() {
 
 #[test]
 fn a_further_event_lasts_a_turn_and_the_former_method_keeps_it() {
-    let (mut node, bytes) = (Node::start(), b"FLUSHDB\r\n");
+    let mut node = Node::start();
+    let bytes = b"FLUSHDB\r\n";
     node.turn(|turn| turn.give(&Input::Commands { client: CLIENT, offered: 9, sent: 9, bytes }));
     let events = node.engine.extra_outputs().events.clone();
     let [ExtraEvent::Flush(flush)] = &events[..] else { panic!("{events:?}") };
@@ -296,8 +307,10 @@ fn a_further_event_lasts_a_turn_and_the_former_method_keeps_it() {
 #[test]
 fn a_shared_message_has_the_same_bytes_and_counts_once_until_it_is_sent() {
     let [former, extra] = [Form::Former, Form::Extra].map(|form| {
-        let (mut node, mut held) = (Node::start_in(form), Vec::new());
-        let (one, other) = (ClientId(1), ClientId(2));
+        let mut node = Node::start_in(form);
+        let mut held = Vec::new();
+        let one = ClientId(1);
+        let other = ClientId(2);
         for client in [one, other] {
             node.turn(|turn| turn.give(&Input::ClientOpened(client)));
         }

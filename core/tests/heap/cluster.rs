@@ -95,7 +95,8 @@ impl Cluster {
     ) -> Self {
         let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
         let placement = Arc::new(Placement::first(&sites, partitions, 3));
-        let (engines, clients) = (Vec::new(), BTreeMap::new());
+        let engines = Vec::new();
+        let clients = BTreeMap::new();
         let mut cluster = Self {
             millis: 1,
             engines,
@@ -108,7 +109,8 @@ impl Cluster {
         for place in 0..sites.len() * ENGINES {
             let (node, engine) = names_of(place);
             let mut config = EngineConfig::new(ClusterId(7), node);
-            (config.engine, config.engines) = (engine, ENGINES as u8);
+            config.engine = engine;
+            config.engines = ENGINES as u8;
             config.limits = limits.clone();
             let ring = ring(&placement).with_eventual(KeyspaceSet(2));
             let recovery = Recovery::new(config, &placement, Seed::from_number(place as u64), &[]);
@@ -138,7 +140,8 @@ impl Cluster {
         (place, speed): (usize, usize),
         command: impl Fn(usize) -> Option<String> + 'static,
     ) -> ClientId {
-        let (id, command) = (ClientId(self.clients.len() as u32), Box::new(command));
+        let id = ClientId(self.clients.len() as u32);
+        let command = Box::new(command);
         let client =
             Client { place, command, sent: 0, speed, unread: 0, received: 0, is_closed: false };
         self.clients.insert(id, client);
@@ -174,7 +177,8 @@ impl Cluster {
     }
 
     fn turn(&mut self, place: usize) {
-        let (now, mut out) = (self.now(), Outputs::default());
+        let now = self.now();
+        let mut out = Outputs::default();
         let (engine, inputs) = &mut self.engines[place];
         let region = stats_alloc::Region::new(crate::ALLOCATOR);
         let mut turn = engine.turn(now, &mut out);
@@ -186,13 +190,15 @@ impl Cluster {
         for (id, client) in self.clients.iter_mut().filter(is_here) {
             unread += client.unread;
             client.unread = client.unread.saturating_sub(5 * client.speed);
-            let (output, output_capacity) = (client.unread, client.unread);
+            let output = client.unread;
+            let output_capacity = client.unread;
             turn.client_buffered(*id, Buffered { output, output_capacity, ..Buffered::default() });
         }
         for (id, client) in self.clients.iter_mut().filter(is_here) {
             while let Some(line) = (client.command)(client.sent) {
                 let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let mut buffer = ArgsBuffer::default();
+                let mut bytes = Vec::new();
                 if turn.request(*id, &buffer.compose(&mut bytes, &words)) == Admission::Busy {
                     break;
                 }
@@ -201,13 +207,14 @@ impl Cluster {
         }
         turn.finish();
         self.most_allocated = self.most_allocated.max(region.change().bytes_allocated);
-        (self.peak, self.most_unread) =
-            (self.peak.max(crate::heap()), self.most_unread.max(unread));
+        self.peak = self.peak.max(crate::heap());
+        self.most_unread = self.most_unread.max(unread);
         self.carry_out(place, out);
     }
 
     fn carry_out(&mut self, place: usize, mut out: Outputs) {
-        let ((node, engine), first) = (names_of(place), place - place % ENGINES);
+        let (node, engine) = names_of(place);
+        let first = place - place % ENGINES;
         for op in out.disk.ops {
             if let DiskOp::Sync { token, .. } | DiskOp::Report { token } = op {
                 self.give(place, move |turn| turn.disk_synced(token));
@@ -215,7 +222,8 @@ impl Cluster {
         }
         out.sends.drain(|to, bytes| {
             self.traffic += bytes.len();
-            let (to, bytes) = ((to as usize - 1) * ENGINES + place % ENGINES, take(bytes));
+            let to = (to as usize - 1) * ENGINES + place % ENGINES;
+            let bytes = take(bytes);
             self.give(to, move |turn| assert_eq!(turn.receive(node, &bytes), bytes.len()));
         });
         out.handoffs.drain(|to, bytes| {

@@ -46,7 +46,8 @@ fn heap() -> usize {
 
 /// A cluster with the key `large` in both kinds of keyspace. Tests take turns with the heap.
 fn start() -> (MutexGuard<'static, ()>, Cluster) {
-    let (turn, mut cluster) = (HEAP.lock().unwrap_or_else(PoisonError::into_inner), Cluster::new());
+    let turn = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut cluster = Cluster::new();
     let set = format!("SET large {}", "v".repeat(VALUE));
     cluster.connect((0, FAST), move |at| [&set, "SELECT 1", &set].get(at).map(|it| (*it).into()));
     cluster.run(500);
@@ -57,9 +58,11 @@ fn start() -> (MutexGuard<'static, ()>, Cluster) {
 /// Runs the cluster. Its heap may grow by what the engine of the clients and their leader may hold.
 fn run_within_budget(cluster: &mut Cluster, millis: u64, case: &str) {
     let before = heap();
-    (cluster.peak, cluster.most_unread) = (before, 0);
+    cluster.peak = before;
+    cluster.most_unread = 0;
     cluster.run(millis);
-    let (grown, unread) = (cluster.peak - before, cluster.most_unread);
+    let grown = cluster.peak - before;
+    let unread = cluster.most_unread;
     assert!(grown <= 2 * (SHARE + ITEM), "{case}: the heap grows by {grown}");
     assert!(unread <= SHARE + ITEM, "{case}: {unread} bytes are unread");
 }
@@ -69,11 +72,13 @@ fn the_books_follow_the_heap() {
     let (_turn, mut cluster) = start();
     for (name, command) in HOARDS {
         cluster.run(600);
-        let (before, booked_before) = (heap(), cluster.booked());
+        let before = heap();
+        let booked_before = cluster.booked();
         let count = if name == "blocked" { 1 } else { 200 };
         cluster.connect((0, FAST), move |at| (at < count).then(|| command(at)));
         cluster.run(if name == "watches" { 7_000 } else { 1_500 });
-        let (real, booked) = (heap() - before, cluster.booked() - booked_before);
+        let real = heap() - before;
+        let booked = cluster.booked() - booked_before;
         assert!(real < 2 * booked && booked < 2 * real, "{name}: {booked} stand for {real} bytes");
         cluster.disconnect_all();
         cluster.run(1_000);
@@ -187,7 +192,8 @@ fn large_replies_to_writes_arrive_at_the_pace_of_their_reader() {
         });
         let case = format!("keyspace {keyspace} at engine {place}");
         run_within_budget(&mut cluster, 3_000, &case);
-        let (client, all) = (&cluster.clients[&reader], OK + 300 * "$-1\r\n".len() + 60 * REPLY);
+        let client = &cluster.clients[&reader];
+        let all = OK + 300 * "$-1\r\n".len() + 60 * REPLY;
         assert_eq!((client.received, client.is_closed), (all, false), "{case}");
     }
 }
@@ -211,7 +217,8 @@ fn large_replies_to_scripts_arrive_at_the_pace_of_their_reader() {
         });
         cluster.most_unread = 0;
         cluster.run(4_000);
-        let (client, large) = (&cluster.clients[&reader], if is_in_multi { 30 } else { 90 });
+        let client = &cluster.clients[&reader];
+        let large = if is_in_multi { 30 } else { 90 };
         assert_eq!((client.received / REPLY, client.is_closed), (large, false), "engine {place}");
         assert!(cluster.most_unread <= SHARE + ITEM, "engine {place}: {}", cluster.most_unread);
     }

@@ -221,10 +221,16 @@ impl Client {
         }
         let parts: Vec<Vec<Vec<u8>>> = parts.into_values().collect();
         let answers = join_all(parts.iter().map(|part| self.delete_part(part))).await;
-        let (mut deleted, mut rest, mut done, mut failed) = (0, Vec::new(), false, None);
+        let mut deleted = 0;
+        let mut rest = Vec::new();
+        let mut done = false;
+        let mut failed = None;
         for (part, answer) in parts.into_iter().zip(answers) {
             match answer {
-                Ok(answer) => (deleted, done) = (deleted + answer.deleted, true),
+                Ok(answer) => {
+                    deleted += answer.deleted;
+                    done = true;
+                }
                 Err(error) => {
                     rest.extend(part);
                     failed = Some(worse(failed, error));
@@ -510,7 +516,8 @@ impl Client {
 /// What a command does, and its first key. A command that is unknown here may write.
 fn kind_and_key(command: &[Vec<u8>]) -> (RequestKind, Option<Vec<u8>>) {
     let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &words);
     let Ok(spec) = resolve(&args) else { return (RequestKind::Write, None) };
     let kind = if spec.has(READONLY) { RequestKind::Read } else { RequestKind::Write };

@@ -94,7 +94,8 @@ impl Scan {
     async fn try_page(&mut self) -> Result<(), Error> {
         let limit = self.shared.attempt_timeout();
         if self.pages.is_none() {
-            let (prefix, cursor) = (self.prefix.clone(), self.cursor);
+            let prefix = self.prefix.clone();
+            let cursor = self.cursor;
             let ask = |link: Link| {
                 let request = ScanRequest { prefix: prefix.clone(), page: 0, cursor };
                 async move { link.kv().scan(request).await }

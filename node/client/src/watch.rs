@@ -276,7 +276,8 @@ impl Change {
                 return Err(Error::Refused(why));
             }
         };
-        let (partition, index) = (change.partition, change.index);
+        let partition = change.partition;
+        let index = change.index;
         #[expect(deprecated, reason = "programs for earlier releases read it")]
         Ok(Self { key: change.key, what: kind.clone(), kind, partition, index })
     }

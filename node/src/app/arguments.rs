@@ -127,14 +127,16 @@ fn start_without_marks(mut command: Command) {
         return;
     }
     let failure = env::current_exe().map(|program| {
-        let (mut again, mut words) = (process::Command::new(program), env::args_os());
+        let mut again = process::Command::new(program);
+        let mut words = env::args_os();
         again.arg0(words.next().unwrap_or_default()).args(words);
         for (given, name, value) in &clean {
             again.env_remove(given).env(name, value);
         }
         again.exec()
     });
-    let (name, error) = (&clean[0].1, failure.unwrap_or_else(|error| error));
+    let name = &clean[0].1;
+    let error = failure.unwrap_or_else(|error| error);
     let text = format!("cannot drop the CR of {name} ({error}): give its file LF line ends");
     command.error(ErrorKind::Io, text).exit()
 }

@@ -282,7 +282,8 @@ fn names(cli: &Cli) -> Names {
         let mut connection = connection.borrow_mut();
         let Some(connection) = connection.as_mut() else { return Vec::new() };
         let pattern = format!("{}*", begun.replace(['*', '?', '[', '\\'], "?"));
-        let (mut found, mut cursor) = (Vec::new(), "0".to_owned());
+        let mut found = Vec::new();
+        let mut cursor = "0".to_owned();
         for _ in 0..MOST_SCANS {
             let scan = ["SCAN", &cursor, "MATCH", &pattern, "COUNT", "1000"];
             let Some((next, more)) = connection.call(&scan).ok().and_then(scanned) else { break };

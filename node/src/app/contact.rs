@@ -108,8 +108,8 @@ impl Contact {
             return Err(outage.into());
         }
         let Server { host, port, .. } = &self.server;
-        let (refusal, is_denied) =
-            (format!("{host}:{port}: {error}"), is_denial(&error.to_string()));
+        let refusal = format!("{host}:{port}: {error}");
+        let is_denied = is_denial(&error.to_string());
         let may_be_down =
             is_denied || is_silence(error) || error.to_string().starts_with("LOADING");
         let Some(info) = may_be_down.then(|| self.public_info(access)).flatten() else {

@@ -157,7 +157,8 @@ impl Demo<'_> {
         let leaders = self.cluster.leaders()?;
         for node in 1..=NODES {
             let places = keys.iter().map(|key| self.map.partition(key));
-            let (mut led, mut held) = (0, 0);
+            let mut led = 0;
+            let mut held = 0;
             for partition in places {
                 led += usize::from(leaders[&partition] == node);
                 held += usize::from(self.map.replicas(partition).contains(&node));
@@ -186,7 +187,8 @@ impl Demo<'_> {
         let leader = self.cluster.leaders()?[&partition];
         self.output.say(&format!("node {leader} leads partition {partition} now"));
         self.output.say(&format!("{} writes were acknowledged", writes.acknowledged().count()));
-        let (near, all) = (writes.gap_near(killed), writes.longest_gap(killed));
+        let near = writes.gap_near(killed);
+        let all = writes.longest_gap(killed);
         self.output.say(&format!(
             "longest wait between two acknowledgements: {} ms in that partition, {} ms in any",
             near.as_millis(),
@@ -281,7 +283,8 @@ impl Demo<'_> {
 
     /// Waits until the ring is settled with all nodes, and shows their replicas.
     fn await_moves(&self, what: &str, epoch: &Value) -> Result<(), Failure> {
-        let (begun, mut connection) = (Instant::now(), self.cluster.connect(2)?);
+        let begun = Instant::now();
+        let mut connection = self.cluster.connect(2)?;
         // Each step of a move raises the epoch, and starts the time limit anew.
         let mut status = Value::Null;
         while !(status["nodes"] == NEWCOMER && ring::is_done(&status, epoch)) {

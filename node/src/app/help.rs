@@ -18,7 +18,8 @@ pub(super) fn print(program: clap::Command, topic: &[String]) -> Result<(), Fail
     }
     let setting = || settings::all_rows().find(|row| topic == [row.name]).map(of_setting);
     let text = of_commands(&topic).ok().or_else(setting).ok_or_else(|| {
-        let (topic, hint) = (topic.join(" "), "`help ring set` lists those of the ring");
+        let topic = topic.join(" ");
+        let hint = "`help ring set` lists those of the ring";
         format!("{topic:?} is no subcommand, Redis command or setting of a node; {hint}")
     })?;
     say!("{}", text.trim_end());

@@ -356,7 +356,8 @@ impl LocalNode {
                 return Ok(true);
             }
             if Instant::now() >= until {
-                let (node, pid) = (self.node, self.pid);
+                let node = self.node;
+                let pid = self.pid;
                 return Err(format!("node {node} (process {pid}) runs but does not answer").into());
             }
             std::thread::sleep(LOOK);
@@ -427,7 +428,8 @@ mod tests {
     #[test]
     fn a_new_node_beside_a_cluster_is_noticed() {
         let place = std::env::temp_dir().join(format!("driftless-beside-{}", std::process::id()));
-        let (node, cluster) = (place.join("node1"), place.join("cluster"));
+        let node = place.join("node1");
+        let cluster = place.join("cluster");
         fs::create_dir_all(&cluster).unwrap();
         let before = cluster_beside(&node);
         fs::write(cluster.join(CLUSTER_FILE), "").unwrap();

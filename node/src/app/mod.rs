@@ -363,7 +363,8 @@ fn serve(
 
 /// Asks the questions of `--interactive`. An existing node has the kinds of its cluster.
 fn ask(flags: Flags) -> io::Result<Flags> {
-    let (input, output) = (&mut stdin().lock(), &mut stdout());
+    let input = &mut stdin().lock();
+    let output = &mut stdout();
     let flags = interactive::ask(flags, input, output)?;
     let asks_more = input.is_terminal() && matches!(disk::recall(&flags), Ok(None));
     if asks_more { interactive::ask_for_kind(flags, input, output) } else { Ok(flags) }

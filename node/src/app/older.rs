@@ -28,7 +28,8 @@ pub(super) fn mention_others(dir: &Path, is_new: bool) {
     let others = directories_in(above);
     let has_older = others.iter().any(|path| Owner::in_format_1(path).is_some());
     if has_older || (is_new && above.join(CLUSTER_FILE).exists()) {
-        let (dir, above) = (dir.display(), above.display());
+        let dir = dir.display();
+        let above = above.display();
         let this = if is_new { "founds an empty cluster" } else { "starts the cluster" };
         eprintln!(
             "{this} in {dir}, but {above} holds an older one: start that with `driftless cluster \

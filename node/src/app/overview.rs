@@ -71,7 +71,8 @@ fn show_outage(Outage { refusal, problems }: Outage, json: bool) -> Failure {
 
 fn history_line(from_ms: u64) -> String {
     let span = Duration::from_millis(driftless::clock::wall().0.saturating_sub(from_ms));
-    let (span, from) = (indicatif::HumanDuration(span), calendar::show(WallTime(from_ms)));
+    let span = indicatif::HumanDuration(span);
+    let from = calendar::show(WallTime(from_ms));
     format!("history reaches back {span}, to {from}")
 }
 

@@ -203,7 +203,9 @@ pub(super) fn parse_variables(text: &str) -> BTreeMap<String, String> {
 
 /// Takes a value, up to the end of its last line. Quotes count only before any unquoted text.
 fn take_value(letters: &mut impl Iterator<Item = char>) -> String {
-    let (mut value, mut bare, mut quote) = (String::new(), String::new(), None);
+    let mut value = String::new();
+    let mut bare = String::new();
+    let mut quote = None;
     while let Some(letter) = letters.next() {
         match (quote, letter) {
             (Some(open), _) if letter == open => quote = None,
@@ -282,7 +284,8 @@ mod tests {
     fn the_variables_of_the_service_count_unless_a_node_is_named() {
         let folder = env::temp_dir().join(format!("driftless-installed-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
-        let (variables, settings) = (folder.join("variables"), folder.join("settings"));
+        let variables = folder.join("variables");
+        let settings = folder.join("settings");
         let found = |flags: Flags| {
             let given =
                 Given::new(flags, ExtraFlags::default()).installed_in(&variables).unwrap()?;

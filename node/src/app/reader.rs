@@ -82,7 +82,8 @@ impl Batch {
 impl Reader {
     /// Warnings call the server by this name.
     pub(super) fn new(name: &str) -> Self {
-        let (budget, sizes) = (Budget::new(name), Sizes::new(name));
+        let budget = Budget::new(name);
+        let sizes = Sizes::new(name);
         Self { budget, sizes, has_expire_time: true, insists: false }
     }
 
@@ -192,7 +193,8 @@ impl Reader {
         keys: &[Vec<u8>],
         is_postponed: bool,
     ) -> io::Result<Vec<Found>> {
-        let (mut queue, mut found) = (self.queue(connection, keyspace, keys)?, Vec::new());
+        let mut queue = self.queue(connection, keyspace, keys)?;
+        let mut found = Vec::new();
         while let Some(batch) = self.next_batch(connection, &mut queue)? {
             found.extend(self.read(connection, &batch)?.iter().map(|it| it.digest(is_postponed)));
         }

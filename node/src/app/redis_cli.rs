@@ -89,7 +89,8 @@ fn run_with(options: &Options) -> Result<(), Stop> {
     match &options.mode {
         Mode::Help => format::print(USAGE.as_bytes()),
         Mode::Version => {
-            let (name, own) = (options::program(), driftless_core::VERSION);
+            let name = options::program();
+            let own = driftless_core::VERSION;
             format::print(format!("{name} {VERSION} (driftless {own})\n").as_bytes())
         }
         Mode::Scan => scan::run(options.target.connect()?.if_greeted()?, options),

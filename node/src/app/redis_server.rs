@@ -56,7 +56,8 @@ pub(super) fn run(words: &[OsString]) -> ExitCode {
     match words.first().and_then(|word| word.to_str()) {
         Some("-v" | "--version") => {
             // Fixtures read the first number, to learn which commands there are.
-            let (bits, own) = (usize::BITS, driftless_core::VERSION);
+            let bits = usize::BITS;
+            let own = driftless_core::VERSION;
             say!("Redis server v={VERSION} sha=00000000:0 bits={bits} build=driftless-{own}");
             return ExitCode::SUCCESS;
         }

@@ -62,7 +62,8 @@ impl Postponed {
         if name == b"RESTORE"
             && let Some(payload) = with_postponed_fields(words.get(3)?)
         {
-            (adapted[3], self.fields) = (payload, true);
+            adapted[3] = payload;
+            self.fields = true;
         }
         Some(adapted)
     }
@@ -76,7 +77,8 @@ pub(super) fn is_void(words: &[&[u8]]) -> bool {
         b"XADD" => (),
         _ => return false,
     }
-    let (mut at, mut is_idempotent) = (2, false);
+    let mut at = 2;
+    let mut is_idempotent = false;
     while let Some(option) = words.get(at).map(|it| it.to_ascii_uppercase()) {
         is_idempotent |= option.starts_with(b"IDMP");
         at += match (&option[..], words.get(at + 1).copied()) {
@@ -142,7 +144,8 @@ fn with_postponed_fields(payload: &[u8]) -> Option<Vec<u8>> {
         }
     }
 
-    let (payload, mut fields) = (Payload::open(payload).ok()?, Fields(Vec::new()));
+    let payload = Payload::open(payload).ok()?;
+    let mut fields = Fields(Vec::new());
     payload.body().ok().filter(|(form, _)| *form >= Form::HashMetadataPreGa)?;
     payload.read(&mut fields).ok()?;
     let all =

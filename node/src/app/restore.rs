@@ -176,7 +176,8 @@ impl Restore {
         server: &Server,
         target: &mut Target<'_>,
     ) -> Result<Found, Failure> {
-        let (mut plan, mut batch) = (Plan::create(spool)?, Batch::default());
+        let mut plan = Plan::create(spool)?;
+        let mut batch = Batch::default();
         let mut planned = Tally::new(self.list);
         let gaps = self.each_old_key(sources, |dumped| {
             let keys = batch.add(OldKey::new(dumped));
@@ -202,7 +203,8 @@ impl Restore {
         let memory = target.persist(0, |it| it.info("memory"))?;
         let evictions = Evictions::begin(server, &memory);
         let outcome = self.carry_out(plan, ring, target, &mut done);
-        let (restored, failed) = (done.count(Fate::Restored), done.count(Fate::Failed));
+        let restored = done.count(Fate::Restored);
+        let failed = done.count(Fate::Failed);
         done.show(&format!("{restored} of {count} keys are restored"));
         outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
         match (failed, evictions.finish()) {
@@ -216,7 +218,8 @@ impl Restore {
     }
 
     fn show_plan(&self, planned: &Tally, time: WallTime) {
-        let (total, time) = (planned.total(), calendar::show(time));
+        let total = planned.total();
+        let time = calendar::show(time);
         let when = if self.last_flush { "were flushed" } else { "existed" };
         planned.show(&format!("{total} matching keys {when} at {time}"));
         if self.last_flush && total == 0 {
@@ -272,7 +275,8 @@ impl Restore {
         plan: &mut Plan,
         tally: &mut Tally,
     ) -> Result<(), Failure> {
-        let (exist, now) = (target.exist(&keys)?, target.now());
+        let exist = target.exist(&keys)?;
+        let now = target.now();
         for (key, exists) in keys.into_iter().zip(exist) {
             let fate = match exists {
                 _ if ring.eventual_keyspaces().has(Keyspace(key.keyspace)) => Fate::Eventual,
@@ -298,7 +302,8 @@ impl Restore {
     ) -> io::Result<()> {
         let progress = Progress::new("restoring", Unit::Bytes(Some(plan.bytes())), "the cluster");
         plan.each_batch(|keys| {
-            let (bytes, now) = (keys.iter().map(OldKey::bytes).sum(), target.now());
+            let bytes = keys.iter().map(OldKey::bytes).sum();
+            let now = target.now();
             let (ended, keys): (Vec<_>, Vec<_>) =
                 keys.into_iter().partition(|it| it.has_ended(now));
             for key in &ended {

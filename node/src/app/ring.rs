@@ -128,7 +128,8 @@ pub(super) fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, 
 /// Warns if partitions have no majority without a node that was removed at an epoch. The removal is
 /// done, so a failure here is no error.
 fn warn_if_needed(connection: &mut Connection, node: u32, epoch: &Value) {
-    let (name, until) = (format!("removed node {node},"), Instant::now() + RING_ARRIVES);
+    let name = format!("removed node {node},");
+    let until = Instant::now() + RING_ARRIVES;
     while let Ok(status) = ask(connection, &["status"]) {
         if status["epoch"].as_u64() >= epoch.as_u64() || Instant::now() >= until {
             let notes = items(&status["notes"]).iter().map(plain);

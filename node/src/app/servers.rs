@@ -99,8 +99,10 @@ impl Client {
     fn report_each(&mut self, command: &str) {
         self.pool.refresh();
         for (section, at) in self.pool.places().into_iter().enumerate() {
-            let (number, server) = (self.pool.number(at), self.pool.server(at));
-            let (gap, port) = (if section > 0 { "\n" } else { "" }, server.port().unwrap_or(0));
+            let number = self.pool.number(at);
+            let server = self.pool.server(at);
+            let gap = if section > 0 { "\n" } else { "" };
+            let port = server.port().unwrap_or(0);
             say!("{gap}{NARROW}\nServer {number} (Port {port})\n{NARROW}");
             match server.obstacle {
                 Some(obstacle) => say!("Left out: server {number} {obstacle}"),

@@ -83,7 +83,8 @@ impl<R: Read> Read for Expander<R> {
             _ => error,
         })?;
         if count == 0 && !buffer.is_empty() && has_seal {
-            let (wanted, mut found) = (seal(file.sum), Vec::new());
+            let wanted = seal(file.sum);
+            let mut found = Vec::new();
             file.inner.by_ref().take(wanted.len() as u64 + 1).read_to_end(&mut found)?;
             if found != wanted {
                 return Err(damaged("its checksum is missing or wrong"));
@@ -111,7 +112,8 @@ impl<T> Summed<T> {
 impl<W: Write> Write for Summed<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.inner.write(bytes)?;
-        (self.sum, self.bytes) = (checksum(self.sum, &bytes[..count]), self.bytes + count as u64);
+        self.sum = checksum(self.sum, &bytes[..count]);
+        self.bytes += count as u64;
         Ok(count)
     }
 

@@ -10,7 +10,8 @@ const TIME: u64 = 8;
 /// The body of `Form::Stream2` for one of `Form::Stream3`. Its strings must be plain, as this
 /// program writes them.
 pub(super) fn without_active_times(body: &[u8]) -> Result<Vec<u8>, Malformed> {
-    let (mut source, mut older) = (Source::new(body), Vec::with_capacity(body.len()));
+    let mut source = Source::new(body);
+    let mut older = Vec::with_capacity(body.len());
     let mut uncopied = body;
     for _node in 0..source.length()? {
         skip_string(&mut source)?;

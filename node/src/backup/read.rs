@@ -235,7 +235,8 @@ impl<'t> Reading<'t> {
 /// The first bytes of a file, enough to tell its kind, and the whole file again. A short command
 /// from a pipe does not wait for the next one.
 fn peek<R: Read>(mut file: R) -> io::Result<(Vec<u8>, impl Read)> {
-    let (mut head, mut piece) = (Vec::new(), [0; 256]);
+    let mut head = Vec::new();
+    let mut piece = [0; 256];
     let may_be_longer = |head: &[u8]| {
         let mut magics = [HEADER, gzip::HEADER].into_iter().chain(rdb::MAGICS);
         magics.any(|magic| head.len() < magic.len() && resembles(head, magic))

@@ -153,8 +153,9 @@ impl<'a, 'e> Script<'a, 'e> {
         }
         let batch = &mut self.batch;
         batch.words.extend(words.iter().map(|word| word.to_vec()));
-        (batch.command, batch.elements, batch.bytes) =
-            (command, batch.elements + 1, batch.bytes + bytes);
+        batch.command = command;
+        batch.elements += 1;
+        batch.bytes += bytes;
         Ok(())
     }
 

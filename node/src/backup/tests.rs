@@ -32,7 +32,9 @@ fn path(name: &str) -> PathBuf {
 
 /// A backup with a string and a list, in each format.
 fn backups(name: &str, string: &[u8]) -> Vec<Vec<u8>> {
-    let (path, mut text, mut list) = (path(name), Vec::new(), Vec::new());
+    let path = path(name);
+    let mut text = Vec::new();
+    let mut list = Vec::new();
     put_payload(&mut text, |out| put_text(out, string.len(), [string].into_iter()));
     put_payload(&mut list, |out| put_list(out, 2, [&b"a"[..], b"b"].into_iter()));
     let write = |format| {

@@ -33,16 +33,19 @@ pub(super) fn header(version: Version) -> Vec<u8> {
 /// zeros for the rest.
 pub(super) fn raise(file: &File, bytes: u64, version: Version) -> io::Result<u64> {
     static ZEROS: [u8; 4_096] = [0; _];
-    let (old, new) = (header(LOWEST), header(version));
+    let old = header(LOWEST);
+    let new = header(version);
     if old == new {
         return Ok(0);
     }
     file.write_all_at(&new, 0)?;
     let difference: Vec<u8> = old.iter().zip(&new).map(|(old, new)| old ^ new).collect();
-    let (mut sum, mut left) = (checksum(0, &difference), bytes - new.len() as u64);
+    let mut sum = checksum(0, &difference);
+    let mut left = bytes - new.len() as u64;
     while left > 0 {
         let count = left.min(ZEROS.len() as u64);
-        (sum, left) = (checksum(sum, &ZEROS[..count as usize]), left - count);
+        sum = checksum(sum, &ZEROS[..count as usize]);
+        left -= count;
     }
     Ok(sum)
 }

@@ -48,11 +48,13 @@ impl Ceiling {
     /// Takes a measurement at which no engine defragments. Keys within `share` are not to blame,
     /// so they go only if writes would stop otherwise. Returns whether it has lowered the limit.
     pub(super) fn note(&mut self, heap: &Heap, share: usize, now: Instant) -> bool {
-        let (keys, unbooked) = (heap.booked.by(Holder::Keys), heap.unbooked());
+        let keys = heap.booked.by(Holder::Keys);
+        let unbooked = heap.unbooked();
         let mark = heap.limit - if keys > share { heap.reserve() } else { heap.reserve() / 2 };
         let fits = mark.saturating_sub(unbooked + 2 * heap.margin());
         if keys + unbooked <= mark {
-            (self.fitting, self.shortage) = (self.fitting.map(|before| before.max(fits)), None);
+            self.fitting = self.fitting.map(|before| before.max(fits));
+            self.shortage = None;
             return false;
         }
         let due = now.plus(PATIENCE);
@@ -71,7 +73,8 @@ impl Ceiling {
             return false;
         }
         // A step leaves the limit above the keys, so that writes go on meanwhile.
-        (self.fitting, shortage.due) = (Some(fits.max(keys - keys / 6)), due);
+        self.fitting = Some(fits.max(keys - keys / 6));
+        shortage.due = due;
         true
     }
 }
@@ -85,7 +88,8 @@ mod tests {
     /// Takes the MB of keys, of clients and of unbooked memory in each second, in a process of
     /// 256 MB. Returns the MB of keys that may stay after each.
     fn kept<const N: usize>(seconds: [[usize; 3]; N]) -> [Option<usize>; N] {
-        let (mut ceiling, mut now) = (Ceiling::default(), Instant(0));
+        let mut ceiling = Ceiling::default();
+        let mut now = Instant(0);
         seconds.map(|megabytes| {
             let [keys, output, unbooked] = megabytes.map(|it| it << 20);
             let booked = Held::default().with(Holder::Keys, keys).with(Holder::Output, output);

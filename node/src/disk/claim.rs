@@ -373,11 +373,14 @@ impl Disks for Claim {
     }
 
     fn retain_for(&mut self, period: Duration, limit: u64) {
-        (self.policy.period, self.policy.limit, self.retention) = (period, limit, None);
+        self.policy.period = period;
+        self.policy.limit = limit;
+        self.retention = None;
     }
 
     fn retain_after_flush(&mut self, period: Duration) -> Arc<Retention> {
-        (self.policy.after_flush, self.retention) = (period, None);
+        self.policy.after_flush = period;
+        self.retention = None;
         self.retention()
     }
 

@@ -420,7 +420,8 @@ pub(super) fn read_piece(
     most: usize,
 ) -> io::Result<(FileContent<'static>, bool)> {
     let rest = opened.metadata()?.len().saturating_sub(from) as usize;
-    let (mut bytes, is_last) = (vec![0; rest.min(most)], rest <= most);
+    let mut bytes = vec![0; rest.min(most)];
+    let is_last = rest <= most;
     if let Err(error) = opened.read_exact_at(&mut bytes, from) {
         let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at))?;
         let until = read.unreadable.map(|end| from + end);
@@ -485,7 +486,8 @@ mod tests {
     fn only_what_was_never_synced_is_cut_off() {
         let path = std::env::temp_dir().join(format!("driftless-cut-{}", std::process::id()));
         let mut directory = Directory::open(&path).unwrap();
-        let (log, new) = (FileId::Segment(1), FileId::Segment(2));
+        let log = FileId::Segment(1);
+        let new = FileId::Segment(2);
         directory.write(log, 0, b"synced").unwrap();
         directory.sync(log).unwrap();
         directory.write(log, 6, b"not").unwrap();
@@ -501,7 +503,8 @@ mod tests {
     fn pieces_are_written_in_order_and_removed_files_go() {
         let path = std::env::temp_dir().join(format!("driftless-sweep-{}", std::process::id()));
         let mut directory = Directory::open(&path).unwrap();
-        let (partition, index) = (driftless_core::PartitionId(1), driftless_core::Index(1));
+        let partition = driftless_core::PartitionId(1);
+        let index = driftless_core::Index(1);
         let snapshot = FileId::Snapshot { partition, index, second: false };
         directory.write(FileId::Segment(1), 0, b"old").unwrap();
         directory.write(snapshot, LARGE_FILE, b"old").unwrap();
@@ -535,7 +538,8 @@ mod tests {
         let program = std::env::current_exe().expect("a program knows its file");
         let path = program.with_extension(format!("disk-{}", std::process::id()));
         let mut directory = Directory::open(&path).unwrap();
-        let (file, bytes) = (FileId::Segment(1), vec![7; 1 << 20]);
+        let file = FileId::Segment(1);
+        let bytes = vec![7; 1 << 20];
         // The bytes are only in the cache, as after the end of a process.
         directory.write(file, 0, &bytes).unwrap();
         let before = read_from_disks();

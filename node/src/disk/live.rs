@@ -65,7 +65,8 @@ impl Listed {
 
 impl Listing {
     pub(crate) fn of(path: &Path, log_ends: &[Arc<LogEnd>]) -> io::Result<Self> {
-        let (mut files, mut former) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut former = Vec::new();
         for log in LogFolder::all(path, log_ends.len() as u8) {
             let [own, retained] = log.paths(path);
             let (all, in_use) = match log {

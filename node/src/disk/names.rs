@@ -25,7 +25,8 @@ pub fn parse_name(name: &str) -> Option<FileId> {
         _ => return None,
     };
     let (partition, index) = rest.strip_suffix(".snap")?.split_once('-')?;
-    let (partition, index) = (PartitionId(partition.parse().ok()?), Index(index.parse().ok()?));
+    let partition = PartitionId(partition.parse().ok()?);
+    let index = Index(index.parse().ok()?);
     Some(FileId::Snapshot { partition, index, second })
 }
 
@@ -35,7 +36,8 @@ mod tests {
 
     #[test]
     fn names_are_read_back() {
-        let (partition, index) = (PartitionId(3), Index(u64::MAX));
+        let partition = PartitionId(3);
+        let index = Index(u64::MAX);
         let snapshots = [false, true].map(|second| FileId::Snapshot { partition, index, second });
         for file in snapshots.into_iter().chain([FileId::Segment(12)]) {
             assert_eq!(parse_name(&file_name(file)), Some(file));

@@ -35,7 +35,8 @@ impl FileReader {
     }
 
     fn start(&self, mut disk: Box<dyn Disk>) -> io::Result<Sender<DiskRead>> {
-        let ((sender, reads), inbox) = (channel::<DiskRead>(), self.inbox.clone());
+        let (sender, reads) = channel::<DiskRead>();
+        let inbox = self.inbox.clone();
         let run = move || {
             for read in reads {
                 report(read, disk.read_at(read.file, read.offset, read.length), &inbox);

@@ -145,7 +145,8 @@ impl Retention {
     /// Gives up the files that are too old or do not fit, for the caller to delete. The node's
     /// files may take `room` bytes of the volume, and those in use take `used`.
     pub(super) fn surplus(&self, room: u64, used: u64) -> Vec<PathBuf> {
-        let (most, now) = (room.min(self.policy.limit).saturating_sub(used) / 2, clock::wall());
+        let most = room.min(self.policy.limit).saturating_sub(used) / 2;
+        let now = clock::wall();
         let Files { by_deadline, bytes, measured } = &mut *lock(&self.files);
         let mut surplus = Vec::new();
         while let Some(first) = by_deadline.first_entry() {
@@ -207,8 +208,10 @@ impl Retention {
     }
 
     fn move_aside(&self, folder: &Path, retained: Retained) -> io::Result<()> {
-        let (name, aside) = (file_name(retained.file), folder.join(RETAINED));
-        let (from, to) = (folder.join(&name), aside.join(name));
+        let name = file_name(retained.file);
+        let aside = folder.join(RETAINED);
+        let from = folder.join(&name);
+        let to = aside.join(name);
         let file = File::open(&from)?;
         let bytes = file.metadata()?.len();
         create_directory(&aside)?;

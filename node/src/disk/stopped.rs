@@ -70,7 +70,8 @@ impl Owner {
             whole_keyspaces: Some(Keyspaces(KeyspaceSet::default())),
             ..Flags::default()
         })?;
-        let (node, instance) = (NodeId(first.node), first.instance);
+        let node = NodeId(first.node);
+        let instance = first.instance;
         Ok(Some(Self { format: Format::First, node, instance, shared, membership }))
     }
 
@@ -166,7 +167,8 @@ impl Stopped {
         from: u64,
         most: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
-        let ([folder, retained], name) = (log.paths(&self.path), self.file_name(file));
+        let [folder, retained] = log.paths(&self.path);
+        let name = self.file_name(file);
         let opened = match File::open(folder.join(&name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 File::open(retained.join(name))

@@ -97,7 +97,8 @@ impl DiskQueue {
         budget: &Budget,
     ) -> Arc<Self> {
         let in_order = |disk| Self::in_order(disk, budget.spare_buffer().min(KEEP_BYTES));
-        let (second, reading) = (disk.second_handle(), Mutex::new(disk.second_handle()));
+        let second = disk.second_handle();
+        let reading = Mutex::new(disk.second_handle());
         let log = Self { log_end, reading, ..in_order(disk) };
         let Some(second) = second else { return Arc::new(log) };
         let snapshots = Some(Arc::new(Self { has_sibling: true, ..in_order(second) }));
@@ -118,7 +119,9 @@ impl DiskQueue {
         let (log_end, state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
         let guard = disk.guard();
-        let (disk, snapshots, writes_at_once) = (Mutex::new(disk), None, false);
+        let disk = Mutex::new(disk);
+        let snapshots = None;
+        let writes_at_once = false;
         Self {
             disk,
             guard,
@@ -300,8 +303,8 @@ impl DiskQueue {
             match op {
                 DiskOp::Write { file, offset, .. } => {
                     // One system call is enough for contiguous writes.
-                    let (mut pieces, mut end) =
-                        (vec![IoSlice::new(bytes)], offset + bytes.len() as u64);
+                    let mut pieces = vec![IoSlice::new(bytes)];
+                    let mut end = offset + bytes.len() as u64;
                     while let Some((_, bytes)) = steps.next_if(|(op, _)| writes_at(op, *file, end))
                     {
                         pieces.push(IoSlice::new(bytes));

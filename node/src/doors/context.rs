@@ -50,7 +50,8 @@ impl Context {
     /// Ends a sample of the history.
     pub(super) fn end_sample(&self) {
         let span = SPAN.as_millis() as u64;
-        let (at, engines) = (clock::wall().0 / span * span, self.status.engines());
+        let at = clock::wall().0 / span * span;
+        let engines = self.status.engines();
         self.status.footprints.note(at, &engines);
         self.history().note(at, &engines);
     }

@@ -42,7 +42,8 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
             // While this connection waits here, later ones wait in the system's backlog.
             let Some(pass) = entrance.pass_for(&mut stream).await else { continue };
             let memory = entrance.admission().await_place(&memory, Limit::Memory).await;
-            let (entrance, serve) = (entrance.clone(), serve.clone());
+            let entrance = entrance.clone();
+            let serve = serve.clone();
             net::spawn(async move {
                 let admitted = entrance.admit(stream, pass).await;
                 if let Some(connection) = admitted {

@@ -139,7 +139,8 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     let sessions = Arc::new(Sessions::new(context, peer, local));
     let meter = sessions.meter.clone();
     // A layer would copy all routes for each connection.
-    let (routes, hang_up) = (TowerToHyperService::new(router), stream.hang_up());
+    let routes = TowerToHyperService::new(router);
+    let hang_up = stream.hang_up();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(sessions.clone());
         request.extensions_mut().insert(hang_up.clone());

@@ -69,7 +69,8 @@ pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io:
         let Some(port) = port else { continue };
         let engines = Engines::new(engines, in_cluster_mode);
         if context.settings.own.mixed_port && !in_cluster_mode {
-            let (this, router) = (context.clone(), http::router(context.clone()));
+            let this = context.clone();
+            let router = http::router(context.clone());
             let engines = Arc::new(engines);
             accept(context, Port::Redis, port, move |connection| {
                 mixed::serve(this.clone(), engines.clone(), router.clone(), connection)
@@ -82,7 +83,8 @@ pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io:
         })?;
     }
     if let Some(passed) = doors.passed {
-        let (this, router) = (context.clone(), http::router(context.clone()));
+        let this = context.clone();
+        let router = http::router(context.clone());
         serve_passed(context, passed, move |connection| {
             http::serve(this.clone(), router.clone(), connection)
         });
@@ -94,13 +96,15 @@ pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io:
         })?;
     }
     if let Some(port) = doors.http {
-        let (this, router) = (context.clone(), http::router(context.clone()));
+        let this = context.clone();
+        let router = http::router(context.clone());
         accept(context, Port::Http, port, move |connection| {
             http::serve(this.clone(), router.clone(), connection)
         })?;
     }
     if let Some(port) = doors.grpc {
-        let (this, router) = (context.clone(), grpc::router(context));
+        let this = context.clone();
+        let router = grpc::router(context);
         accept(context, Port::Grpc, port, move |connection| {
             grpc::serve(this.clone(), router.clone(), connection)
         })?;
@@ -157,7 +161,8 @@ impl Engines {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.inboxes.len();
         if let Ok(mut stream) = net::detach(connection.stream) {
             stream.prelude = Some(Box::new(Prelude { unread: connection.unread, ..prelude }));
-            let (place, in_cluster_mode) = (connection.place, self.in_cluster_mode);
+            let place = connection.place;
+            let in_cluster_mode = self.in_cluster_mode;
             self.inboxes[at].push(Note::Client { stream, place, in_cluster_mode });
         }
     }

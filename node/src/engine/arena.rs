@@ -56,6 +56,7 @@ impl Arena {
 
     /// Empties it.
     pub(super) fn clear(&mut self) {
-        (self.used, self.elsewhere) = (0, 0);
+        self.used = 0;
+        self.elsewhere = 0;
     }
 }

@@ -43,7 +43,8 @@ pub(super) struct Stall {
 impl Backlog {
     /// The backlog of a connection.
     pub(super) fn of(connection: &Connection, standing: Standing, limit: usize) -> Self {
-        let (unread, ahead) = (connection.unsent_len(), connection.ahead_len());
+        let unread = connection.unsent_len();
+        let ahead = connection.ahead_len();
         Self { unread, ahead, sent_since: connection.received_behind(), standing, limit }
     }
 
@@ -93,7 +94,9 @@ mod tests {
             (Stranger, 1, 0, 0, false, false),
             (Stranger, 2, 0, 30, true, false),
         ] {
-            let (unread, ahead, sent_since) = (unread * MB, ahead * MB, sent_since * MB);
+            let unread = unread * MB;
+            let ahead = ahead * MB;
+            let sent_since = sent_since * MB;
             let backlog = Backlog { unread, ahead, sent_since, standing, limit: 256 * MB };
             let decided = (backlog.holds_commands(), backlog.has_room());
             assert_eq!(decided, (holds, has_room), "{backlog:?}");

@@ -413,7 +413,8 @@ impl Clients {
                 turn.give_extra(&ExtraInput::SharedSent(ClientId(id), count));
             }
         }
-        (self.resume, self.taken) = (false, 0);
+        self.resume = false;
+        self.taken = 0;
         // The first clients may take all room, so each gets to be the first.
         let served = std::mem::take(&mut self.served);
         self.halted.sort_by_key(|id| served.contains(id));
@@ -500,7 +501,8 @@ impl Clients {
 
     /// Notes why the engine has taken no further command of a client.
     fn halt(&mut self, turn: &mut RecordedTurn<'_>, id: u32, halt: &Halt) {
-        let (client, client_id) = (&mut self.open[id as usize], ClientId(id));
+        let client = &mut self.open[id as usize];
+        let client_id = ClientId(id);
         let connection = client.connection.as_mut().expect("its commands were just taken");
         client.halted = matches!(halt, Halt::Busy(_) | Halt::Enough);
         client.needs = 0;
@@ -528,7 +530,8 @@ impl Clients {
             Halt::Busy(_) => (),
             Halt::Enough => self.resume = true,
             Halt::Broken(ref error) => {
-                (client.ended, client.is_refused) = (true, true);
+                client.ended = true;
+                client.is_refused = true;
                 turn.give(&Input::ClientEnded(client_id, Some(error.to_string())));
             }
         }

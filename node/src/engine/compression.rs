@@ -27,7 +27,8 @@ impl Deflater {
 
     /// The bytes to send for whole frames.
     pub(super) fn pack(&mut self, frames: &[u8]) -> Vec<u8> {
-        let (start, mut packed) = (self.0.total_in(), Vec::new());
+        let start = self.0.total_in();
+        let mut packed = Vec::new();
         if self.0.total_out() == 0 {
             packed.extend_from_slice(&END_OF_FRAMES);
         }
@@ -76,7 +77,8 @@ impl Inflater {
             {
                 return Err(Malformed);
             }
-            let (taken, made) = (stream.total_in() - before.0, stream.total_out() - before.1);
+            let taken = stream.total_in() - before.0;
+            let made = stream.total_out() - before.1;
             if (taken, made) == (0, 0) {
                 frames.shrink_to(2 * frames.len().max(STEP_BYTES));
                 return if packed.is_empty() { Ok(()) } else { Err(Malformed) };
@@ -99,11 +101,13 @@ mod tests {
     fn each_turn_arrives_whole_however_the_network_cuts_it() {
         let noise = (0..50_000_u32).flat_map(|it| xxh3_64(&it.to_le_bytes()).to_le_bytes());
         let noise: Vec<u8> = noise.collect();
-        let (mut deflater, mut inflater) = (Deflater::new(), Inflater::new());
+        let mut deflater = Deflater::new();
+        let mut inflater = Inflater::new();
         let same = vec![7; 1 << 20];
         let lengths = [1, 47, 4_096, 31_745, 32_768, 65_536, 400_000].into_iter();
         for (turn, frames) in lengths.flat_map(|it| [&noise[..it], &same[..it]]).enumerate() {
-            let (packed, mut arrived) = (deflater.pack(frames), Vec::new());
+            let packed = deflater.pack(frames);
+            let mut arrived = Vec::new();
             let packed = &packed[if turn == 0 { END_OF_FRAMES.len() } else { 0 }..];
             for piece in packed.chunks(1 + turn * turn * turn) {
                 let take = |bytes: &[u8]| {

@@ -383,7 +383,8 @@ impl Connection {
             self.outgoing.sent.shared_parts = self.shared_parts;
             return Ok(());
         }
-        let (was_blocked, mut from) = (self.outgoing.is_blocked(), 0);
+        let was_blocked = self.outgoing.is_blocked();
+        let mut from = 0;
         for part in parts {
             self.outgoing.push(&own[from..part.at]);
             self.outgoing.push_whole(Piece::Shared(part.bytes));

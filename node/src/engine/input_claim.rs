@@ -62,7 +62,8 @@ impl InputClaim {
         needs: usize,
         largest: usize,
     ) -> Option<usize> {
-        let (kept, ahead) = (connection.unused.len(), connection.ahead_len());
+        let kept = connection.unused.len();
+        let ahead = connection.ahead_len();
         if needs <= MODEST_BYTES {
             return Some(MODEST_BYTES - kept);
         }

@@ -86,7 +86,8 @@ impl Driver {
         now: Instant,
     ) -> [Option<ExtraInput>; 2] {
         let report = self.memory_report(max_memory).map(ExtraInput::MemoryReport);
-        let (settings, held) = (&self.runtime_settings, self.memory.held);
+        let settings = &self.runtime_settings;
+        let held = self.memory.held;
         // Keys that do not count towards `maxmemory` are known all the same.
         let data = self.engine.room().map_or(0, |room| room.used.data as usize);
         let booked = held.with(Holder::Keys, held.by(Holder::Keys).max(data));
@@ -113,7 +114,8 @@ impl Driver {
 
     /// Publishes what this engine holds. Returns what the node holds, if that has changed.
     fn memory_report(&mut self, max_memory: u64) -> Option<Box<Report>> {
-        let (memory, engine) = (&self.runtime_settings.memory, &self.engine);
+        let memory = &self.runtime_settings.memory;
+        let engine = &self.engine;
         let held = engine.books().all_held().with(Holder::Keys, engine.usage().memory as usize);
         let links = self.peers.bytes() + engine.unsent_bytes() + engine.arriving_bytes();
         let held = held.with(Holder::Links, links);

@@ -352,7 +352,8 @@ impl Driver {
             // A link carries the work of all clients, so it does not wait for its turn among them.
             tokens.sort_by_key(|token| !matches!(token, Token::Peer(_)));
         }
-        let (mut unread, mut has_read_client) = (None, false);
+        let mut unread = None;
+        let mut has_read_client = false;
         for token in tokens.drain(..) {
             if unread.is_none() && !self.arena.has_room(READ_BYTES) {
                 unread = Some(self.again.len());
@@ -466,7 +467,8 @@ impl Driver {
             self.silence_due = now.mono.plus(self.peer_silence);
         }
         self.clients.close_stalled(now.mono);
-        let (measured, capacity) = (self.measure(now.mono), self.capacity(now.mono));
+        let measured = self.measure(now.mono);
+        let capacity = self.capacity(now.mono);
         let memory = capacity.map(|capacity| self.memory_inputs(capacity.memory, now.mono));
         self.recorder.turn(&mut self.engine, now, &mut self.out, |turn| {
             turn.give(&Input::Measured(measured));

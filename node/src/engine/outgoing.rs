@@ -90,7 +90,8 @@ impl Outgoing {
 
     /// Takes the news of an I/O thread.
     pub(super) fn note_relayed(&mut self, unsent: Unsent, sent: Sent) {
-        (self.relayed, self.sent) = (unsent, self.sent.plus(sent));
+        self.relayed = unsent;
+        self.sent = self.sent.plus(sent);
     }
 
     /// Sends `bytes` after all waiting ones, and keeps the part that does not fit yet.
@@ -122,7 +123,8 @@ impl Outgoing {
     /// rest.
     pub(super) fn flush(&mut self, stream: &mut Stream, waker: &Waker) -> io::Result<()> {
         let mut context = Context::from_waker(waker);
-        let (mut left, mut joined) = (SENT_AT_ONCE, Vec::new());
+        let mut left = SENT_AT_ONCE;
+        let mut joined = Vec::new();
         while let Some(bytes) = self.pieces.next(self.offset, &mut joined) {
             if left == 0 {
                 waker.wake_by_ref();

@@ -91,7 +91,8 @@ impl Peers {
     ) {
         let waker = ready_queue.waker(Token::Peer(node.0));
         let mut connection = Connection::new(Stream::Socket(stream), waker.clone());
-        (connection.keeps, connection.has_large_commands) = (KEEP_BYTES, true);
+        connection.keeps = KEEP_BYTES;
+        connection.has_large_commands = true;
         self.by_node.insert(
             node.0,
             Peer { connection, deflater: None, inflater: None, heard: true, _held: held },
@@ -175,7 +176,8 @@ impl Peers {
         }
         let packed = peer.deflater.as_mut().map(|deflater| deflater.pack(bytes));
         let wire = packed.as_ref().unwrap_or(bytes);
-        let (sent, count) = (peer.connection.send(wire), wire.len());
+        let sent = peer.connection.send(wire);
+        let count = wire.len();
         if bytes.capacity() > KEEP_BYTES {
             *bytes = Vec::new();
         }

@@ -66,7 +66,8 @@ pub(crate) fn recover_recorded(
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
     extra.synced_end = disk.synced_end();
-    let (limits, budget) = (&mut config.limits, extra.budget);
+    let limits = &mut config.limits;
+    let budget = extra.budget;
     limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
     // Recovery reads a segment at once.
     limits.segment_bytes =
@@ -79,14 +80,16 @@ pub(crate) fn recover_recorded(
             EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
         Entry::Engine(Box::new(start))
     });
-    let (id, engines) = (config.engine, usize::from(config.engines.max(1)));
+    let id = config.engine;
+    let engines = usize::from(config.engines.max(1));
     let recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
     let mut recovery = recorder.with_extra(recovery, extra);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();
     loading.note(id, 0, about);
-    let (mut read, mut told_at) = (0, clock.now().mono);
+    let mut read = 0;
+    let mut told_at = clock.now().mono;
     let process = budget.process().unwrap_or(usize::MAX);
     let mut room = KeyRoom::new(process, engines, all_keys, !recorder.is_on());
     let mut note_progress = |bytes: usize, recovery: &mut Recovery| {
@@ -195,7 +198,8 @@ pub(crate) fn explain(error: &WalError) -> String {
     match error {
         WalError::Foreign(identity) => format!("its log belongs to another engine: {identity:?}"),
         WalError::Version(version) => {
-            let (release, ours) = (driftless_core::VERSION, driftless_core::wal::VERSION);
+            let release = driftless_core::VERSION;
+            let ours = driftless_core::wal::VERSION;
             format!("its log has version {version}, but release {release} uses version {ours}")
         }
         WalError::Unsteady(file) => {

@@ -38,7 +38,8 @@ impl Driver {
             }
             if let Event::RingChanged { .. } = event {
                 self.status.update_ring(self.engine.ring());
-                (self.status_stale, self.status_due) = (true, Instant(0));
+                self.status_stale = true;
+                self.status_due = Instant(0);
             }
             if let Event::PeerSilent { .. } = event {
                 // Another node may be the first one of an eventual partition now.

@@ -75,7 +75,8 @@ fn request_each(
     args: &mut ArgsBuffer,
     most: usize,
 ) -> (usize, Halt) {
-    let (mut used, mut prefetched) = (0, 0);
+    let mut used = 0;
+    let mut prefetched = 0;
     for _ in 0..MOST_COMMANDS {
         let parsed = parse(&bytes[used..], args, most);
         let is_short = matches!(parsed, Ok(Parsed::Command { used }) if used <= STRANGER_BULK)

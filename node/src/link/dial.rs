@@ -54,7 +54,8 @@ impl Links {
         let mut addresses = self.addresses.clone();
         let known = addresses.wait_for(|known| known.contains_key(&node));
         let Ok(mut address) = known.await.map(|known| known[&node]) else { return };
-        let (mut pause, mut logged) = (FIRST_PAUSE, String::new());
+        let mut pause = FIRST_PAUSE;
+        let mut logged = String::new();
         loop {
             wanted.notified().await;
             // Gossip forgets dead nodes after a while, but they may return.
@@ -65,7 +66,10 @@ impl Links {
                 self.engines[usize::from(engine.0)].push_refusal(node);
             }
             match outcome.map_err(|error| error.to_string()) {
-                Ok(()) => (pause, logged) = (FIRST_PAUSE, String::new()),
+                Ok(()) => {
+                    pause = FIRST_PAUSE;
+                    logged = String::new();
+                }
                 Err(error) if error != logged && node < self.node => {
                     tracing::info!(node = node.0, %address, %error, "cannot connect to a node yet");
                     logged = error;

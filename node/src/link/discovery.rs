@@ -29,7 +29,8 @@ impl Links {
     ) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
         let mut probed = BTreeSet::from([self.advertised]);
         let mut next: BTreeSet<_> = peers.iter().copied().collect();
-        let (mut silent, mut found) = (Vec::new(), Vec::new());
+        let mut silent = Vec::new();
+        let mut found = Vec::new();
         while !next.is_empty() {
             let fresh: Vec<_> =
                 std::mem::take(&mut next).into_iter().filter(|at| probed.insert(*at)).collect();

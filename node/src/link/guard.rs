@@ -142,7 +142,8 @@ impl Guard {
         node: NodeId,
         answer: impl FnOnce(&Greeting) -> Option<Hello>,
     ) -> Result<Greeting, HelloError> {
-        let (host, mut head) = (stream.peer_addr()?.ip(), [0; HEAD_BYTES]);
+        let host = stream.peer_addr()?.ip();
+        let mut head = [0; HEAD_BYTES];
         stream.read_exact(&mut head).await?;
         let accepted = self.accept_after((host, head), stream, node, answer).await;
         if let Err(error) = &accepted {
@@ -291,7 +292,8 @@ mod tests {
     use crate::settings::Flags;
 
     fn guard(secret: &str, accepted: Option<&str>, demands: bool) -> Guard {
-        let (password, accepted_secret) = (Some(secret.to_owned()), accepted.map(str::to_owned));
+        let password = Some(secret.to_owned());
+        let accepted_secret = accepted.map(str::to_owned);
         let flags = Flags { password, accepted_secret, ..Flags::default() };
         Guard::new(&Settings::check(&flags).unwrap(), demands)
     }
@@ -304,7 +306,8 @@ mod tests {
         runtime.block_on(async {
             let tls = Tls::new(&Settings::check(&Flags::default()).unwrap()).unwrap();
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let (target, mut accepted) = ((listener.local_addr().unwrap(), Some(NodeId(to))), None);
+            let target = (listener.local_addr().unwrap(), Some(NodeId(to)));
+            let mut accepted = None;
             let accept = async {
                 loop {
                     let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
@@ -322,7 +325,8 @@ mod tests {
 
     #[test]
     fn a_node_that_demands_proofs_is_neither_downgraded_nor_passed_on() {
-        let (strict, lenient) = (guard("secret", None, true), guard("secret", None, false));
+        let strict = guard("secret", None, true);
+        let lenient = guard("secret", None, false);
         let stranger = guard("guess", None, false);
         assert_eq!(handshake(&lenient, &strict, 2), [Some(Trust::Demanding), Some(Trust::Proven)]);
         assert_eq!(handshake(&strict, &strict, 3), [None, None]);
@@ -346,7 +350,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_dropped_connection_is_no_wrong_secret() {
-        let (dialer, acceptor) = (guard("secret", None, false), guard("secret", None, true));
+        let dialer = guard("secret", None, false);
+        let acceptor = guard("secret", None, true);
         let tls = Tls::new(&Settings::check(&Flags::default()).unwrap()).unwrap();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let target = (listener.local_addr().unwrap(), Some(NodeId(2)));
@@ -366,7 +371,8 @@ mod tests {
 
     #[test]
     fn gossip_needs_the_signature_of_an_accepted_secret() {
-        let (old, new) = (guard("old", None, true), guard("new", Some("old"), true));
+        let old = guard("old", None, true);
+        let new = guard("new", Some("old"), true);
         let mut signed = old.sign_datagram(AT, b"ping");
         assert_eq!(old.check_datagram(AT, &new.sign_datagram(AT, b"ping")), None);
         assert_eq!(new.sign_second_copy(AT, b"ping").as_ref(), Some(&signed));
@@ -385,7 +391,8 @@ mod tests {
 
     #[test]
     fn before_the_switch_gossip_is_answered_in_kind() {
-        let (lenient, strict) = (guard("secret", None, false), guard("secret", None, true));
+        let lenient = guard("secret", None, false);
+        let strict = guard("secret", None, true);
         assert_eq!(lenient.sign_datagram(AT, b"ping"), b"ping");
         let signed = strict.sign_datagram(AT, b"ping");
         assert_eq!(lenient.check_datagram(AT, &signed), Some(&b"ping"[..]));

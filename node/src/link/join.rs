@@ -280,7 +280,8 @@ impl Newcomer {
         if theirs.admission.refused {
             return Err(self.wrong_secret(at));
         }
-        let (ours, other) = (self.settings.advertised.ip(), theirs.address.ip());
+        let ours = self.settings.advertised.ip();
+        let other = theirs.address.ip();
         if !at.ip().is_loopback() && (ours.is_loopback() || other.is_loopback()) {
             let problem = format!(
                 "this node has {ours}, the node at {at} has {other}: both need an address that \

@@ -314,7 +314,8 @@ impl Links {
             return Err(io::Error::other("a calling cluster may have lost its founders").into());
         }
         // The lock keeps the switch to proofs from missing this connection.
-        let (node, mut unproven) = (theirs.hello.node, lock(&self.switch.unproven));
+        let node = theirs.hello.node;
+        let mut unproven = lock(&self.switch.unproven);
         match theirs.trust {
             Trust::Unproven if self.guard.demands() => return Err(HelloError::Unproven),
             Trust::Unproven => unproven.insert((node, engine)),

@@ -73,7 +73,8 @@ pub(super) async fn hear(
     head: [u8; HEAD_BYTES],
     secrets: Option<&Secrets>,
 ) -> Result<(Sealed, Proven), HelloError> {
-    let (theirs, own) = (receive_body(stream, head).await?, challenge()?);
+    let theirs = receive_body(stream, head).await?;
+    let own = challenge()?;
     let challenges = join(&theirs, &own)?;
     let Some(secrets) = secrets else { return Err(refuse(stream).await) };
     send(stream, &own).await?;
@@ -105,7 +106,8 @@ impl Proven {
 
 impl Sealed {
     fn encode(&self) -> Vec<u8> {
-        let (mut bytes, mut hello) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut hello = Vec::new();
         put_u32(&mut bytes, self.to.map_or(0, |node| node.0));
         put_u8(&mut bytes, u8::from(self.demands));
         self.hello.put(&mut hello);

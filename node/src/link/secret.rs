@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn a_message_opens_only_with_its_key_purpose_and_challenges() {
-        let (key, other) = (Key::from_bytes(b"one"), Key::from_bytes(b"other"));
+        let key = Key::from_bytes(b"one");
+        let other = Key::from_bytes(b"other");
         let sealed = key.seal(Purpose::Question, b"challenges", b"hello".to_vec());
         assert!(!sealed.starts_with(b"hello"));
         assert_eq!(key.open(Purpose::Question, b"challenges", &sealed).unwrap(), b"hello");

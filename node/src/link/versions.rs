@@ -65,7 +65,8 @@ fn log(host: IpAddr, theirs: &str, advice: &str) {
     static LOGGED: Mutex<BTreeSet<(IpAddr, String)>> = Mutex::new(BTreeSet::new());
     let mut logged = lock(&LOGGED);
     if logged.len() < MOST_LOGGED && logged.insert((host, theirs.to_owned())) {
-        let (release, level) = (driftless_core::VERSION, Level::SPOKEN.0);
+        let release = driftless_core::VERSION;
+        let level = Level::SPOKEN.0;
         let ours = format!("release {release}: protocol {VERSION}, levels 0 to {level}");
         tracing::error!(%host, theirs, ours, "a node has an incompatible version: {advice}");
     }

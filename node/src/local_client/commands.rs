@@ -316,12 +316,15 @@ impl Session {
         pattern: &[u8],
         count: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
-        let (mut cursor, mut found, mut bytes) = (cursor, Vec::new(), 0);
+        let mut cursor = cursor;
+        let mut found = Vec::new();
+        let mut bytes = 0;
         loop {
             let (next, more) = self.scan_as(counting, cursor, pattern, count).await?;
             bytes += more.iter().map(Vec::len).sum::<usize>();
             found.extend(more);
-            (cursor, counting) = (next, Counting::Uncounted);
+            cursor = next;
+            counting = Counting::Uncounted;
             if cursor == 0 || found.len() as u64 >= count || bytes >= PAGE_BYTES {
                 return Ok((cursor, found));
             }
@@ -346,7 +349,8 @@ impl Session {
         pattern: &[u8],
         count: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
-        let (cursor, count) = (cursor.to_string(), count.to_string());
+        let cursor = cursor.to_string();
+        let count = count.to_string();
         let command: [&[u8]; 6] =
             [b"SCAN", cursor.as_bytes(), b"MATCH", pattern, b"COUNT", count.as_bytes()];
         let answer = self.run_as(counting, &command).await?;
@@ -381,7 +385,8 @@ pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
     // The starts of the first words decide, so a large command is not copied.
     let words = command.iter().take(16).map(AsRef::as_ref);
     let words: Vec<&[u8]> = words.map(|word| &word[..word.len().min(64)]).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &words);
     let waits = |spec: &Spec| {
         if !spec.may_wait_for_entries() {

@@ -27,7 +27,9 @@ pub(crate) struct Page {
 impl Session {
     pub(crate) async fn key_range(&mut self, range: KeyRange) -> Outcome<Page> {
         let limit = range.limit.unwrap_or(DEFAULT_LIMIT);
-        let (min, max, count) = (word(range.min, b"-"), word(range.max, b"+"), limit.to_string());
+        let min = word(range.min, b"-");
+        let max = word(range.max, b"+");
+        let count = limit.to_string();
         let command: [&[u8]; 5] = [b"KEYRANGE", &min, &max, b"LIMIT", count.as_bytes()];
         let answer = self.run(&command).await?;
         let Answer::Array(names) = answer else { return Err(unexpected(&answer)) };

@@ -90,7 +90,9 @@ impl LocalClients {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.engines.len();
         let (pipe, theirs) = tokio::io::duplex(PIPE_BYTES);
         self.engines[at].push(note(theirs));
-        let (commands, arrived, bounds) = (Vec::new(), Vec::new(), self.bounds);
+        let commands = Vec::new();
+        let arrived = Vec::new();
+        let bounds = self.bounds;
         Session {
             pipe,
             commands,

@@ -141,7 +141,8 @@ impl Watch {
             WatchedPartition { partition, place, here, refused: false, more: true }
         };
         let partitions = partitions.into_iter().map(watch).collect();
-        let (status, changes) = (status.clone(), status.changes());
+        let changes = status.changes();
+        let status = status.clone();
         let update = Update::default();
         Ok(Self {
             status,
@@ -165,7 +166,8 @@ impl Watch {
             if std::mem::replace(epoch, newest) != newest {
                 for one in partitions.iter_mut().filter(|it| it.here != status.keeps(it.partition))
                 {
-                    (one.here, one.more) = (!one.here, true);
+                    one.here = !one.here;
+                    one.more = true;
                 }
                 if status.has_eventual_doors() {
                     // No change would come any more. The next request gets the refusal.
@@ -290,7 +292,8 @@ fn change_of(partition: PartitionId, answer: &Answer) -> Option<KeyChange> {
         b"cleared" => ChangeKind::Cleared,
         _ => return None,
     };
-    let (place, ends_at) = (place.cast_unsigned(), u64::try_from(*ends).ok());
+    let place = place.cast_unsigned();
+    let ends_at = u64::try_from(*ends).ok();
     Some(KeyChange { place, kind, key: key.clone(), ends_at, partition })
 }
 

@@ -150,7 +150,8 @@ mod tests {
             queue.push(Sink::Error, &vec![letter; MOST_BYTES / 3]);
         }
         assert_eq!(queue.lost(), 2, "three lines fit");
-        let (mut written, mut mentioned) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut mentioned = Vec::new();
         let mut write_next = |works: bool| {
             let write = |_, line: &[u8]| {
                 written.extend(works.then_some(line[0]));

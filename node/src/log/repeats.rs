@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn a_flood_gets_a_burst_and_then_one_summary_at_a_time() {
-        let (mut repeats, start) = (Repeats::new(), Instant::now());
+        let mut repeats = Repeats::new();
+        let start = Instant::now();
         let verdicts = [1, 2, 3, 4, 5].map(|line| repeats.judge(KIND, line, start));
         let due = start + APART;
         assert_eq!(verdicts[..3], [Verdict::Write(1), Verdict::Write(2), Verdict::Waits(due)]);
@@ -144,7 +145,8 @@ mod tests {
 
     #[test]
     fn subjects_have_their_own_bursts_while_there_is_room() {
-        let (mut repeats, now) = (Repeats::new(), Instant::now());
+        let mut repeats = Repeats::new();
+        let now = Instant::now();
         let subjects = 1..=MOST_KINDS as u64 + 100;
         let verdicts = subjects.map(|subject| repeats.judge(Kind { subject, ..KIND }, (), now));
         assert_eq!(verdicts.filter(|it| *it == Verdict::Write(())).count(), MOST_KINDS + 2);

@@ -234,12 +234,14 @@ impl State {
     /// Returns the number of evicted clients. Their claims end when their tasks have closed them.
     fn evict_stalled(&mut self) -> u64 {
         let patience = if self.waiting.len() < CROWD { PATIENCE } else { CROWDED_PATIENCE };
-        let (mut stalled, mut wanted) = (Vec::new(), 0_usize);
+        let mut stalled = Vec::new();
+        let mut wanted = 0_usize;
         for (id, entry) in &mut self.entries {
             let wish = entry.wish.as_ref().map(|it| (it.0, it.1));
             wanted += wish.map_or(0, |(bytes, _)| bytes.saturating_sub(entry.bytes));
             let is_in_line = wish.is_some_and(|it| it.1 != Need::Ahead && it.0 <= self.most);
-            let (moved, (before, ticks)) = (entry.owner.moved.load(Relaxed), entry.progress);
+            let moved = entry.owner.moved.load(Relaxed);
+            let (before, ticks) = entry.progress;
             let goes_on = moved.wrapping_sub(before) >= PROGRESS_BYTES;
             let is_blameless = goes_on || is_in_line || entry.is_excused || entry.bytes == 0;
             let polls = entry.owner.polls.load(Relaxed);
@@ -337,7 +339,8 @@ impl Claim {
     fn change<T>(&mut self, change: impl FnOnce(&mut State, usize) -> T) -> T {
         self.pool.change(|state| {
             let id = *self.id.get_or_insert_with(|| {
-                let (owner, is_excused) = (self.owner.clone(), self.is_excused);
+                let owner = self.owner.clone();
+                let is_excused = self.is_excused;
                 let progress = (owner.moved.load(Relaxed), 0);
                 state.entries.insert(Entry {
                     owner,

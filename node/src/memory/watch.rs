@@ -33,7 +33,8 @@ impl HeapWatch {
             return None;
         }
         let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
-        let (begun, heap) = (std::time::Instant::now(), self.measure_now(bound, booked));
+        let begun = std::time::Instant::now();
+        let heap = self.measure_now(bound, booked);
         // Without a file left to open, the engine keeps the last result.
         let room = heap.map_or(usize::MAX, |heap| heap.room());
         let pause = Span::millis((room / FASTEST_GROWTH).clamp(APART_MS.0, APART_MS.1) as u64);

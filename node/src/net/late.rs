@@ -69,7 +69,8 @@ fn is_in_use(error: &io::Error) -> bool {
 /// Whether a port in use is ephemeral, and has no listener.
 async fn is_held_by_chance(mut address: SocketAddr) -> bool {
     if address.ip().is_unspecified() {
-        let (v4, v6) = (Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into());
+        let v4 = Ipv4Addr::LOCALHOST.into();
+        let v6 = Ipv6Addr::LOCALHOST.into();
         address.set_ip(if address.is_ipv4() { v4 } else { v6 });
     }
     if !ephemeral_ports().unwrap_or(USUAL_RANGE).contains(&address.port()) {

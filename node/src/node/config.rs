@@ -41,7 +41,8 @@ pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
 
 /// The further configuration of an engine with this budget.
 pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> ExtraConfig {
-    let (own, mut clients) = (&settings.own, ClientSettings::default());
+    let own = &settings.own;
+    let mut clients = ClientSettings::default();
     clients.memory_bytes = extras.maxmemory_clients.0;
     clients.timeout_s = own.client_timeout.into();
     clients.ordered_pipelines = extras.ordered_pipelines;
@@ -56,7 +57,9 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     clients.cluster_wide_clients = extras.cluster_wide_clients;
     clients.withhold_moving = extras.withhold_moving;
     let mut extra = ExtraConfig::default();
-    (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
+    extra.budget = budget;
+    extra.syncs_overlap = true;
+    extra.clients = Some(clients);
     extra.reads_files = true;
     extra.shares_from = Some(SHARES_FROM);
     extra.shortest_lease = Some(Span::millis(extras.shortest_lease_ms));
@@ -121,7 +124,8 @@ fn about(settings: &Settings, extras: &Extras) -> Vec<u8> {
     let inner = [clients, cluster, lines, grpc, extras.sentinel_port];
     let [clients, cluster, lines, grpc, sentinel] =
         inner.map(|it| extras.advertise_ports.outer(it));
-    let (name, host) = (settings.own.node_id.as_deref(), extras.advertise_name.as_deref());
+    let name = settings.own.node_id.as_deref();
+    let host = extras.advertise_name.as_deref();
     let about = gossip::about(DoorPorts { clients, cluster, lines, http, grpc }, name, host);
     let about = gossip::with_sentinel_port(about, sentinel);
     let about = gossip::with_machine_zone(about, settings.machine_zone(extras));

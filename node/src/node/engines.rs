@@ -68,14 +68,16 @@ impl Node {
         }
         self.status.run_id.get_or_init(|| server.run_id.clone());
         self.links.allow_rejoin(self.extras.rejoin);
-        let (mut io_threads, mut threads) = (IoThreads::default(), Vec::new());
+        let mut io_threads = IoThreads::default();
+        let mut threads = Vec::new();
         for id in 0..self.extras.io_threads {
             let running =
                 net::run_on_thread(format!("io-{id}"), io_threads.add(&self.inboxes).map(Ok))
                     .map_err(NodeError::system("starting a thread"))?;
             threads.push(self.watch("I/O thread", running));
         }
-        let (mut starting, all_keys) = (Vec::new(), Arc::default());
+        let mut starting = Vec::new();
+        let all_keys = Arc::default();
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {
                 node: self.clone(),
@@ -97,7 +99,8 @@ impl Node {
                 .map_err(NodeError::system("starting a thread"))?;
             starting.push((running, recovered));
         }
-        let (mut keys, mut entries) = (0, 0);
+        let mut keys = 0;
+        let mut entries = 0;
         for (running, recovered) in starting {
             let Ok(read) = recovered.await else { return Err(why_it_ended(running).await) };
             keys += read.0;
@@ -175,7 +178,9 @@ impl StartingEngine {
         let mut clock = Clock::new();
         let member = config::member(&settings, &extras);
         let ring = (config::first_ring(&settings, &self.placement), member);
-        let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
+        let placement = &self.placement;
+        let disk = self.disk.as_mut();
+        let recorder = &mut self.recorder;
         let refusal =
             |problem| NodeError::Log { path: settings.own.data_dir.clone(), engine: id.0, problem };
         let (engine, outputs) =
@@ -228,7 +233,8 @@ fn start_disk(id: EngineId, log: &Arc<DiskQueue>, inbox: &Arc<Inbox>) -> io::Res
     let panicked = |_| Err(io::Error::other("its thread broke an invariant and stopped"));
     let mut workers = Vec::new();
     for (queue, name) in [log].into_iter().chain(log.snapshots()).zip(["disk", "snapshots"]) {
-        let (queue, inbox) = (queue.clone(), inbox.clone());
+        let queue = queue.clone();
+        let inbox = inbox.clone();
         let work = async move { queue.run(|token| inbox.push(Note::Synced(token))).await };
         let running = net::run_on_small_thread(format!("{name}-{}", id.0), work)?;
         workers.push(async move { running.await.unwrap_or_else(panicked) });

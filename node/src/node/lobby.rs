@@ -59,13 +59,16 @@ struct Opening {
 impl Node {
     /// Starts the thread of the doors, with the lobby.
     pub(super) fn open_lobby(&self, ports: &Ports) -> Result<OpenLobby, NodeError> {
-        let (ports, engines) = (ports.for_lobby()?, self.inboxes.clone());
+        let ports = ports.for_lobby()?;
+        let engines = self.inboxes.clone();
         let mut passed = self.settings.http_with_nodes.then(|| self.links.http_connections());
         let (nodes, calls) = mpsc::channel(MOST_WAITING);
-        let (shared, cause) = (self.runtime_settings.clone(), Cause::Loading(self.status.clone()));
+        let shared = self.runtime_settings.clone();
+        let cause = Cause::Loading(self.status.clone());
         let lobby = Lobby::new(&self.settings, shared, self.tls.clone(), nodes, cause);
         let (opens, mut opening) = oneshot::channel();
-        let (open, links) = (OpenLobby { lobby: lobby.clone(), opens }, self.links.clone());
+        let open = OpenLobby { lobby: lobby.clone(), opens };
+        let links = self.links.clone();
         let serve = async move {
             net::spawn(greet_nodes(links, calls));
             let opening = tokio::select! {
@@ -142,7 +145,8 @@ mod tests {
 
     /// Sends bytes and the end of the stream, and returns all that comes back.
     async fn exchange(address: SocketAddr, request: &str) -> String {
-        let (mut stream, mut answer) = (net::dial(address).await.unwrap(), String::new());
+        let mut stream = net::dial(address).await.unwrap();
+        let mut answer = String::new();
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.shutdown().await.unwrap();
         stream.read_to_string(&mut answer).await.unwrap();
@@ -169,7 +173,8 @@ mod tests {
         let (nodes, mut calls) = mpsc::channel(1);
         let step = async {
             tell.send_replace("waits for a founding".to_owned());
-            let (redis, http) = (settings.clients_at, settings.http_at.unwrap());
+            let redis = settings.clients_at;
+            let http = settings.http_at.unwrap();
             let get = |path| format!("GET {path} HTTP/1.0\r\n\r\n");
             for (address, request, wanted) in [
                 (redis, "PING\r\n".to_owned(), "-CLUSTERDOWN this node waits for a founding"),

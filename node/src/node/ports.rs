@@ -21,7 +21,8 @@ pub(super) struct Ports {
 impl Ports {
     /// Binds the ports that the settings name.
     pub(super) async fn bind(settings: &Settings, extras: &Extras) -> Result<Self, NodeError> {
-        let (clients_at, nodes_at) = (settings.clients_at, settings.nodes_at);
+        let clients_at = settings.clients_at;
+        let nodes_at = settings.nodes_at;
         let sentinel_at = settings.sentinel_at(extras)?;
         // One door accepts all TLS or mixed connections and distributes them over the engines.
         let has_door = settings.tls.doors || settings.own.mixed_port;

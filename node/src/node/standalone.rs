@@ -55,7 +55,8 @@ pub async fn run(
 
     disks.claim()?;
     node.retain(&mut disks);
-    let (recording, seed) = (Recording::start(&node.settings)?, config::seed()?);
+    let recording = Recording::start(&node.settings)?;
+    let seed = config::seed()?;
     let (shutdown, mut requested) = mpsc::channel(1);
     let ports = node.inboxes.iter().map(|_| None).collect();
     let recovery = node.start_engines(ports, &mut disks, seed, &recording, &shutdown);
@@ -115,7 +116,8 @@ impl Node {
         sockets: Vec<Socket>,
         host: &Arc<dyn Host>,
     ) -> Result<Arc<Lobby>, NodeError> {
-        let (shared, cause) = (self.runtime_settings.clone(), Cause::Loading(self.status.clone()));
+        let shared = self.runtime_settings.clone();
+        let cause = Cause::Loading(self.status.clone());
         let (no_nodes, _) = mpsc::channel(1);
         let lobby = Lobby::new(&self.settings, shared, self.tls.clone(), no_nodes, cause);
         let entrance = Entrance::new(self, lobby.clone(), host.clone());
@@ -134,7 +136,8 @@ impl Node {
             );
             return Err(NodeError::Directory { path: self.settings.own.data_dir.clone(), problem });
         }
-        let (engines, begun) = (LocalClients::new(self.inboxes.clone()), Instant::now());
+        let engines = LocalClients::new(self.inboxes.clone());
+        let begun = Instant::now();
         engines.refresh_status().await;
         while self.status.health().obstacle.is_some() {
             sleep((begun.elapsed() / 16).clamp(SHORTEST_LOOK, LONGEST_LOOK)).await;

@@ -35,8 +35,11 @@ pub(super) async fn follow(
     mut report: impl FnMut(Stage),
 ) -> Infallible {
     let begun = Instant::now();
-    let (mut logged_at, mut moved_at) = (begun, begun);
-    let (mut left_before, mut named, mut has_waited) = (u64::MAX, None, false);
+    let mut logged_at = begun;
+    let mut moved_at = begun;
+    let mut left_before = u64::MAX;
+    let mut named = None;
+    let mut has_waited = false;
     loop {
         engines.refresh_status().await;
         let Some(obstacle) = status.health().obstacle else { break };

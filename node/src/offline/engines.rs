@@ -75,7 +75,8 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
     };
     for engine in (0..old.shared.engines).map(EngineId) {
         let refused = |error| refusal(&error, engine, old.shared.engines);
-        let (mut disk, mut from) = (Directory::as_it_is(&path.join(engine_folder(engine)))?, 0);
+        let mut disk = Directory::as_it_is(&path.join(engine_folder(engine)))?;
+        let mut from = 0;
         logs.begin_engine(engine, &disk.list()?);
         logs.note_synced_end(disk.synced_end());
         while let Some(file) = logs.wants() {

@@ -166,7 +166,8 @@ fn write_drafts(sources: &Sources, mut settings: Settings) -> Result<(), NodeErr
             let why = format!("{} has data that makes no sense", sources.name(id));
             return Err(by_hand(&directories[choice.sources[0]].path, &why));
         };
-        let (voters, last) = (placement.replicas(id), surveys[choice.sources[0]].copies[&id].last);
+        let voters = placement.replicas(id);
+        let last = surveys[choice.sources[0]].copies[&id].last;
         for at in voters.iter().map(|node| node.0 as usize - 1) {
             let (log, disk) = &mut drafts[at].0[usize::from(id.engine(settings.shared.engines).0)];
             let added =
@@ -185,7 +186,8 @@ struct Draft(Vec<(Installation, Directory)>);
 impl Draft {
     fn begin(old: &Stopped, settings: &Settings, placement: &Placement) -> io::Result<Self> {
         switch::discard(&old.path)?;
-        let (path, mut engines) = (switch::draft_of(&old.path), Vec::new());
+        let path = switch::draft_of(&old.path);
+        let mut engines = Vec::new();
         for engine in (0..settings.shared.engines).map(EngineId) {
             let mut disk = Directory::open(&path.join(engine_folder(engine)))?;
             let config = engine_config(settings, &Server::default(), engine);

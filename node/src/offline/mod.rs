@@ -174,7 +174,8 @@ impl Sources {
             if here.is_empty() {
                 continue;
             }
-            let (directory, copies) = (&self.directories[source], &self.surveys[source].copies);
+            let directory = &self.directories[source];
+            let copies = &self.surveys[source].copies;
             let ids = here.iter().map(|choice| choice.partition);
             let salvage = ids.clone().any(|id| copies[&id].damaged || copies[&id].has_gaps());
             let (eventual, consensus) = ids.partition(|id| self.ring.is_eventual(*id));
@@ -227,7 +228,8 @@ fn refuse_strangers(
 
 /// Surveys all engines of a directory, around its damage if it has any.
 fn survey(directory: &Stopped, tell: Tell<'_>) -> Result<Survey, NodeError> {
-    let (mut all, path) = (Survey::default(), directory.path.display());
+    let mut all = Survey::default();
+    let path = directory.path.display();
     tell(&format!("reads {path}, of node {}", directory.owner.node.0));
     for engine in (0..directory.owner.shared.engines).map(EngineId) {
         let (mut survey, _) = read(directory, engine, Wanted::default())?;

@@ -53,7 +53,8 @@ pub(super) fn commit(path: &Path) -> io::Result<()> {
 /// Exchanges the folders of the engines in a committed directory. The empty draft stays, so that
 /// the node waits for the end of the migration.
 pub(super) fn exchange(path: &Path, engines: u8) -> io::Result<()> {
-    let (draft, kept) = (draft_of(path), path.join(KEPT));
+    let draft = draft_of(path);
+    let kept = path.join(KEPT);
     for name in (0..engines).map(|engine| engine_folder(EngineId(engine))) {
         if !draft.join(&name).try_exists()? {
             continue;

@@ -84,7 +84,8 @@ impl Sources {
         let logs = self.read_logs(tell, |config, files, fetch| {
             history.add_source(config, files, &self.ring, fetch);
         })?;
-        let (wanted, latest) = (show(time), show(history.latest()));
+        let wanted = show(time);
+        let latest = show(history.latest());
         if time > history.latest().max(now) {
             return Err(format!("{wanted} is in the future: the logs end at {latest}"));
         }
@@ -139,7 +140,8 @@ impl Sources {
         }
         let rescues = undo.rescues.iter();
         let choices = rescues.map(|it| logs[it.source].choice(it.partition, Verdict::Complete));
-        let (choices, ring) = (choices.collect(), undo.ring.clone());
+        let choices = choices.collect();
+        let ring = undo.ring.clone();
         let past = Past { logs, end: End::Flush(history, undo.into()) };
         Ok(Self { ring, choices, past: Some(past), ..self })
     }

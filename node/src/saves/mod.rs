@@ -120,7 +120,8 @@ impl Saver {
     async fn attempt(&mut self) {
         self.saves.begun += 1;
         self.report();
-        let (begun, mut tries) = (clock::wall(), 1);
+        let begun = clock::wall();
+        let mut tries = 1;
         let outcome = loop {
             match self.write().await {
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy && tries < TRIES => {
@@ -132,17 +133,21 @@ impl Saver {
         };
         let now = clock::wall();
         let seconds = now.0.saturating_sub(begun.0) / 1_000;
-        (self.saves.ended, self.saves.took_s) = (self.saves.begun, Some(seconds));
+        self.saves.ended = self.saves.begun;
+        self.saves.took_s = Some(seconds);
         match outcome {
             Ok(file) => {
-                let (folder, BackupFile { name, bytes, keys }) = (self.path.display(), &file);
+                let folder = self.path.display();
+                let BackupFile { name, bytes, keys } = &file;
                 tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
                 let kept = (self.keep, self.keep_daily);
                 if let Err(error) = self.folder().and_then(|it| it.prune(kept, name)) {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
-                (self.saves.written, self.saves.error) = (self.saves.written + 1, None);
-                (self.saves.last_at, self.last) = (Some(now), Some(file));
+                self.saves.written += 1;
+                self.saves.error = None;
+                self.saves.last_at = Some(now);
+                self.last = Some(file);
             }
             Err(error) => self.fail(&error),
         }
@@ -169,11 +174,13 @@ impl Saver {
             tracing::warn!(folder = %self.path.display(), %error, "cannot remove an unfinished backup");
         }
         let mut session = LocalClients::new(self.engines.clone()).open_own();
-        let (answer, now) = (session.call(&Moment::BEGIN).await?, clock::wall());
+        let answer = session.call(&Moment::BEGIN).await?;
+        let now = clock::wall();
         // The ring may have got its id only now.
         let folder = self.folder()?;
         let name = folder.name_at(now);
-        let (endpoint, path) = (self.s3_endpoint.as_deref(), self.path.join(&name));
+        let endpoint = self.s3_endpoint.as_deref();
+        let path = self.path.join(&name);
         let mut writer = Writer::create_via(endpoint, &path, Format::of_name(&path), now.0)?;
         let mut moment = Moment::begin(answer, &mut writer)?;
         if let Some(remark) = moment.remark() {

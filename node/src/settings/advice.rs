@@ -16,14 +16,16 @@ impl RingSummary {
         } else {
             format!("run {} while the keyspace is empty", commands.join(" and "))
         };
-        let (given, now) = (given.show(), EventualKeyspaces(self.eventual).show());
+        let given = given.show();
+        let now = EventualKeyspaces(self.eventual).show();
         Some(format!("ignores eventual = {given}, because the cluster has {now}: {advice}"))
     }
 
     /// A notice for an operator who may expect keys to survive with one copy. `chosen`: the factor
     /// was given as to a gossip store.
     pub fn consensus_notice(&self, chosen: bool) -> Option<String> {
-        let (factor, majority) = (self.factor, self.factor / 2 + 1);
+        let factor = self.factor;
+        let majority = self.factor / 2 + 1;
         let surprises = factor == 2 || (factor > 2 && chosen);
         // Factor 2 may mean a third replica.
         let copies = if factor == 2 { "copies".to_owned() } else { format!("{factor} copies") };

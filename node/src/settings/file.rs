@@ -78,7 +78,8 @@ impl File {
             })?;
         let mut file = Self::default();
         for (name, value) in values {
-            let (at, name) = (name.span().start, name.into_inner());
+            let at = name.span().start;
+            let name = name.into_inner();
             file.take(&name, value.get_ref()).map_err(|error| problem(at, &error))?;
         }
         Ok(file)

@@ -384,7 +384,8 @@ fn check_zones(setting: &'static str, zones: &[String]) -> Result<(), NodeError>
 
 /// Checks the number and the zone of this node.
 fn check_member(flags: &Flags, shared: &Shared, own: &Own) -> Result<(), NodeError> {
-    let (node, total) = (own.node_num, shared.total_nodes);
+    let node = own.node_num;
+    let total = shared.total_nodes;
     if node > total && flags.peers.is_none() {
         let problem = format!(
             "{node} is more than total-nodes, which is {total}: set peers to join a cluster"

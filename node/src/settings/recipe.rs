@@ -35,7 +35,8 @@ impl Flags {
         let node_num = node_id.as_deref().and_then(last_number);
         let recipe = self.recipe.unwrap_or_else(|| self.implied_recipe());
         let total_nodes = self.peers.is_none().then_some(LOCAL_NODES);
-        let (mixed_port, closed) = (Some(true), Some(0));
+        let mixed_port = Some(true);
+        let closed = Some(0);
         let defaults = match recipe {
             Recipe::None => Self::default(),
             Recipe::Primary => Self {

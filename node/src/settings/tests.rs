@@ -16,7 +16,8 @@ fn complaint(change: impl FnOnce(&mut Flags)) -> String {
 }
 
 fn certificate(flags: &mut Flags) {
-    (flags.tls_cert, flags.tls_key) = (Some("c".into()), Some("k".into()));
+    flags.tls_cert = Some("c".into());
+    flags.tls_key = Some("k".into());
 }
 
 #[test]
@@ -51,7 +52,8 @@ fn a_wrong_setting_is_named() {
         ("setting log-level: \"loud\" is not error", |f| f.log_level = Some("loud".to_owned())),
         ("setting node-id: \"../a\" is not a name", |f| f.node_id = Some("../a".to_owned())),
         ("setting primary: a node in a zone", |f| {
-            (f.primary, f.zone) = (Some(true), Some("east".to_owned()));
+            f.primary = Some(true);
+            f.zone = Some("east".to_owned());
         }),
         ("setting replication-factor: 4 copies", |f| f.replication_factor = Some(4)),
         ("setting node-num: 4 is more than total-nodes", |f| f.node_num = Some(4)),
@@ -72,7 +74,8 @@ fn a_wrong_setting_is_named() {
         ("setting cluster-port: 7380 is the value of port too", |f| f.port = Some(7_380)),
         ("setting grpc-port: 8002 is the value of http-port too", |f| f.grpc_port = Some(8_002)),
         ("setting total-nodes: set the number of nodes: db:1", |f| {
-            (f.total_nodes, f.peers) = (None, Some(vec!["db:1".to_owned()]));
+            f.total_nodes = None;
+            f.peers = Some(vec!["db:1".to_owned()]);
         }),
         ("setting tls-doors: it needs tls-cert", |f| f.tls_doors = Some(true)),
         ("setting tls-key: tls-cert needs it", |f| f.tls_cert = Some("c".into())),
@@ -80,11 +83,13 @@ fn a_wrong_setting_is_named() {
         ("setting tls-cert: nothing uses it", |f| certificate(f)),
         ("setting tls-nodes: it needs tls-ca", |f| {
             certificate(f);
-            (f.tls_nodes, f.tls_doors) = (Some(true), Some(true));
+            f.tls_nodes = Some(true);
+            f.tls_doors = Some(true);
         }),
         ("setting tls-clients: it needs tls-doors", |f| {
             certificate(f);
-            (f.tls_ca, f.tls_nodes) = (Some("a".into()), Some(true));
+            f.tls_ca = Some("a".into());
+            f.tls_nodes = Some(true);
             f.tls_clients = Some(ClientCertificates::Require);
         }),
     ];
@@ -150,7 +155,8 @@ fn sample(row: &Row) -> String {
 fn each_setting_is_a_flag_a_variable_and_a_key_of_a_file() {
     let command = Flags::augment_args(Command::new("driftless"));
     for row in ROWS.iter() {
-        let (name, value) = (row.name, sample(row));
+        let name = row.name;
+        let value = sample(row);
         let words = ["driftless", &format!("--{name}"), &value];
         let matches = command.clone().try_get_matches_from(words).unwrap();
         let flags = Flags::from_arg_matches(&matches).unwrap();
@@ -221,7 +227,8 @@ fn the_shown_default_is_the_one_in_use() {
 #[test]
 fn secrets_are_not_shown() {
     let password = Some("swordfish".to_owned());
-    let (cluster_secret, accepted_secret) = (password.clone(), password.clone());
+    let cluster_secret = password.clone();
+    let accepted_secret = password.clone();
     let flags = Flags { password, cluster_secret, accepted_secret, ..Flags::default() };
     let shown = Settings::check(&flags).unwrap().describe();
     assert!(shown.contains("\npassword = (set)\nmetrics-token = (none)\n"));
@@ -283,7 +290,8 @@ fn keyspaces_are_numbers_and_ranges() {
 fn a_founder_does_not_advertise_loopback_to_other_machines() {
     let founder = |peer: &'static str| {
         complaint(|flags| {
-            (flags.bind, flags.allow_open) = (Some(Ipv4Addr::UNSPECIFIED.into()), Some(true));
+            flags.bind = Some(Ipv4Addr::UNSPECIFIED.into());
+            flags.allow_open = Some(true);
             flags.advertise = Some(Ipv4Addr::new(127, 0, 1, 1).into());
             flags.peers = Some(vec![peer.to_owned()]);
         })

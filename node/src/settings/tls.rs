@@ -31,7 +31,8 @@ pub struct TlsFiles {
 
 /// Checks that the settings for TLS fit together.
 pub(super) fn check(own: &Own) -> Result<TlsSettings, NodeError> {
-    let (doors, nodes) = (own.tls_doors, own.tls_nodes);
+    let doors = own.tls_doors;
+    let nodes = own.tls_nodes;
     let clients = own.tls_clients == ClientCertificates::Require;
     let files = check_files(own)?;
     let user = match (doors, nodes) {

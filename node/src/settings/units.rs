@@ -45,13 +45,15 @@ pub(super) fn convert(placeholder: &str, text: &str) -> Option<Result<u128, Stri
         _ => return None,
     };
     let (number, unit) = text.split_at(text.find(char::is_alphabetic)?);
-    let (number, unit) = (number.trim(), unit.trim().to_lowercase());
+    let number = number.trim();
+    let unit = unit.trim().to_lowercase();
     let unit = units.iter().find(|(names, _)| names.contains(&unit.as_str()));
     let Some(((digits, scale), (_, unit))) = decimal(number).zip(unit) else {
         let examples = if units == SIZES { "1048576, 500mb or 1.5gb" } else { "500ms, 30s or 2h" };
         return Some(Err(format!("{text:?} is not a number of {name}, such as {examples}")));
     };
-    let (amount, own) = (u128::from(digits) * u128::from(*unit), scale * u128::from(own));
+    let amount = u128::from(digits) * u128::from(*unit);
+    let own = scale * u128::from(own);
     // Nobody misses a part of a byte. But a time that is rounded to 0 may mean never.
     Some(if units == SIZES || amount % own == 0 {
         Ok(amount / own)

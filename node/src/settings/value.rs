@@ -234,7 +234,8 @@ fn at_home(path: PathBuf) -> Result<PathBuf, String> {
     if !path.as_os_str().as_encoded_bytes().starts_with(b"~") || path.exists() {
         return Ok(path);
     }
-    let (rest, home) = (path.strip_prefix("~").ok(), std::env::home_dir());
+    let rest = path.strip_prefix("~").ok();
+    let home = std::env::home_dir();
     let whole = rest.zip(home).map(|(rest, home)| Path::join(&home, rest));
     whole.ok_or_else(|| format!("the home folder in {} is unknown: write it out", path.display()))
 }

@@ -26,7 +26,8 @@ impl DisconnectQueue {
 
     /// Watches a socket until it is closed, if the system has the memory for that.
     pub(crate) fn watch(&self, socket: BorrowedFd<'_>, key: u64) {
-        let (socket, token) = (socket.as_raw_fd(), Token(key as usize));
+        let socket = socket.as_raw_fd();
+        let token = Token(key as usize);
         _ = self.poll.registry().register(&mut SourceFd(&socket), token, Interest::READABLE);
     }
 
@@ -59,7 +60,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut portable = DisconnectQueue::new().unwrap();
         let mut native = crate::system::DisconnectQueue::new().unwrap();
-        let (mut sockets, mut ended) = (Vec::new(), Vec::new());
+        let mut sockets = Vec::new();
+        let mut ended = Vec::new();
         for key in (1_u64 << 32..).take(4 * FIRST_EVENTS) {
             let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
             let mut socket = listener.accept().unwrap().0;

@@ -55,7 +55,8 @@ pub(crate) fn held(counted: Counted) -> Option<Held> {
 pub(crate) fn buffered(socket: BorrowedFd<'_>) -> Option<Buffered> {
     let mut fields = [0_u32; libc::SK_MEMINFO_WMEM_QUEUED as usize + 1];
     let mut length = size_of_val(&fields) as libc::socklen_t;
-    let (socket, buffer) = (socket.as_raw_fd(), fields.as_mut_ptr().cast());
+    let socket = socket.as_raw_fd();
+    let buffer = fields.as_mut_ptr().cast();
     // SAFETY: the call writes at most `length` bytes.
     let status = unsafe {
         libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_MEMINFO, buffer, &raw mut length)

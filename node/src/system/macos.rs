@@ -112,7 +112,8 @@ pub(crate) fn mount_of(_path: &Path) -> Option<u64> {
 
 /// `F_NOCACHE` would leave the pages that are cached already. Only a mapping can invalidate those.
 pub(crate) fn drop_cache(file: &File) -> io::Result<()> {
-    let (length, file) = (file.metadata()?.len() as usize, file.as_raw_fd());
+    let length = file.metadata()?.len() as usize;
+    let file = file.as_raw_fd();
     if length == 0 {
         return Ok(());
     }
@@ -156,7 +157,8 @@ pub fn ignores_hangups() -> bool {
 /// A number of the kernel, of four or eight bytes. All Macs are little-endian.
 fn sysctl(name: &CStr) -> Option<u64> {
     let mut bytes = [0_u8; 8];
-    let (buffer, mut length) = (bytes.as_mut_ptr().cast(), bytes.len());
+    let buffer = bytes.as_mut_ptr().cast();
+    let mut length = bytes.len();
     // SAFETY: the name ends with a zero, and the call writes at most `length` bytes.
     let outcome =
         unsafe { libc::sysctlbyname(name.as_ptr(), buffer, &raw mut length, ptr::null_mut(), 0) };

@@ -66,7 +66,8 @@ pub(super) fn load(
 ) -> Result<Configs, NodeError> {
     let Some(files) = &settings.files else { return Ok(Configs::default()) };
     let provider = Arc::new(ring::default_provider());
-    let (cert, key) = (Pem::file(&files.cert), Pem::file(&files.key));
+    let cert = Pem::file(&files.cert);
+    let key = Pem::file(&files.key);
     let own = own(("tls-cert", &cert), ("tls-key", &key), &provider)?;
     let ca = files.ca.as_deref().map(Pem::file);
     let roots = ca.as_ref().map(|ca| authorities("tls-ca", ca)).transpose()?;
@@ -87,7 +88,8 @@ pub(super) fn load(
         let verdict =
             builder.shown(files, roots)?.verify_client_cert(&chain[0], &chain[1..], now());
         configs.unfit_as_client = verdict.err().map(|error| {
-            let (path, why) = (files.cert.display(), explain(&error));
+            let path = files.cert.display();
+            let why = explain(&error);
             format!("{path}: nodes also show it as a client certificate, but {why}")
         });
     }
@@ -95,8 +97,9 @@ pub(super) fn load(
         let shown = roots.as_ref().filter(|_| settings.clients);
         let shown = shown.map(|roots| builder.shown(files, roots)).transpose()?;
         let server = |names| Some(Arc::new(builder.server(shown.clone(), names)));
-        (configs.plain, configs.http, configs.grpc) =
-            (server(&[]), server(&[HTTP]), server(&[GRPC]));
+        configs.plain = server(&[]);
+        configs.http = server(&[HTTP]);
+        configs.grpc = server(&[GRPC]);
         configs.tools = server(&[TOOL_PROTOCOL]);
     }
     configs.to_http = node.clone().map(|node| Arc::new(builder.client(node, HTTP)));
@@ -126,7 +129,8 @@ pub(super) fn own(
 ) -> Result<CertifiedKey, NodeError> {
     let chain = certificates(cert_name, cert)?;
     let text = read(key_name, key)?;
-    let (cert, key) = (cert.path(), key.path());
+    let cert = cert.path();
+    let key = key.path();
     let secret = PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
         pem::Error::NoItemsFound => wrong(key_name, key, "it contains no unencrypted key"),
         error => unreadable(key_name, key, &error),

@@ -120,7 +120,8 @@ impl Tls {
         let read = Stamps::of(&settings);
         let configs = files::load(&settings, &node_names)?;
         configs.check_as_client(settings.nodes && has_others)?;
-        let (configs, reloaded) = (Mutex::new(configs), Notify::new());
+        let configs = Mutex::new(configs);
+        let reloaded = Notify::new();
         Ok(Arc::new(Self { settings, node_names, configs, read, reloaded }))
     }
 

@@ -56,7 +56,8 @@ impl Drop for Running {
 impl Node<'_> {
     fn spawn(&self) -> Running {
         let peers: Vec<_> = self.peers.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let (port, gossip) = (free_port().to_string(), self.gossip.to_string());
+        let port = free_port().to_string();
+        let gossip = self.gossip.to_string();
         let mut command = Command::new(env!("CARGO_BIN_EXE_driftless"));
         command.env_clear().args(["serve", "--total-nodes", "3", "--log-level", "off"]);
         command.args(["--node-num", &self.number.to_string(), "--port", &port]);
@@ -119,7 +120,8 @@ fn wait(child: &mut Child) -> ExitStatus {
 #[test]
 fn a_duplicate_node_number_is_refused_before_files_exist() {
     let place = Place::new("taken");
-    let (first, second) = (free_port(), free_port());
+    let first = free_port();
+    let second = free_port();
     let node =
         Node { place: &place, directory: "a", number: 1, gossip: first, peers: &[], flags: &[] };
     let mut holder = node.ready();
@@ -171,7 +173,8 @@ fn a_killed_node_returns_at_once_even_at_another_address() {
 #[test]
 fn nodes_with_other_settings_are_refused_before_they_are_ready() {
     let place = Place::new("differs");
-    let (first, second) = (free_port(), free_port());
+    let first = free_port();
+    let second = free_port();
     let node =
         Node { place: &place, directory: "a", number: 1, gossip: first, peers: &[], flags: &[] };
     let _holder = node.ready();

@@ -138,7 +138,8 @@ fn an_interactive_start_asks_for_the_missing_settings() {
         child.stdin.take().unwrap().write_all(answers.as_bytes()).unwrap();
         let mut said = BufReader::new(child.stdout.take().unwrap());
         let running = Running(child);
-        let (mut text, mut line) = (String::new(), String::new());
+        let mut text = String::new();
+        let mut line = String::new();
         while said.read_line(&mut line).unwrap() > 0 && !line.contains("is ready") {
             text.push_str(&std::mem::take(&mut line));
         }
@@ -168,7 +169,8 @@ fn an_interactive_start_asks_for_the_missing_settings() {
 #[test]
 fn a_peer_may_start_later() {
     let place = place("later");
-    let (grpc, http) = (free_port(), free_port());
+    let grpc = free_port();
+    let http = free_port();
     let node = |number: u32, grpc: u16, http: u16, peers: String| {
         start(&[
             ("NODE_NUM", number.to_string()),
@@ -221,7 +223,8 @@ fn nodes_and_http_may_share_a_port() {
 #[test]
 fn variables_lose_their_cr_but_a_directory_that_has_it_stays_in_use() {
     let place = place("crlf");
-    let (plain, with_return) = (place.0.join("data"), place.0.join("data\r"));
+    let plain = place.0.join("data");
+    let with_return = place.0.join("data\r");
     let port = free_port();
     let variables = [
         ("\u{feff}DATA_DIR", with_return.display().to_string()),

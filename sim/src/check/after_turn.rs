@@ -50,7 +50,9 @@ impl Checkers {
         if fresh {
             restarted(&change, partition, may_lose && !self.killed.contains(&node), found);
         }
-        let (replies, losses, past) = (&mut self.replies, &mut self.losses, &mut self.exports.past);
+        let replies = &mut self.replies;
+        let losses = &mut self.losses;
+        let past = &mut self.exports.past;
         let readers = &mut Readers { replies, replay: self.replay.as_mut(), losses, past };
         follow_log(&change, partition, &mut self.log_matching, readers, found);
         take_note(&change, &mut partition.replicas[place]);

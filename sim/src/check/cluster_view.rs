@@ -64,7 +64,8 @@ impl Violations {
 
     /// Acknowledged writes are lost, and an operator has accepted that.
     pub fn excuse_lost_writes(&mut self) {
-        (self.may_lose_writes, self.has_accepted_loss) = (true, true);
+        self.may_lose_writes = true;
+        self.has_accepted_loss = true;
     }
 
     /// From now on, a shorter log may be the later one.
@@ -357,7 +358,8 @@ impl Change<'_> {
     /// Whether it has begun to lead.
     pub fn leads_newly(&self) -> bool {
         use driftless_core::Role::Leader;
-        let (old, new) = (&self.old, &self.new.state);
+        let old = &self.old;
+        let new = &self.new.state;
         new.role == Leader && (self.fresh || old.role != Leader || old.term != new.term)
     }
 

@@ -158,8 +158,10 @@ impl Fixture {
     pub(crate) fn leads(&mut self, node: u32, term: u64) {
         self.change(node, |state| {
             let own = Some(NodeId(node));
-            (state.role, state.term, state.vote, state.leader) =
-                (Role::Leader, Term(term), own, own);
+            state.role = Role::Leader;
+            state.term = Term(term);
+            state.vote = own;
+            state.leader = own;
         });
         while let Some(probe) = self.checkers.next_disk_probe() {
             let DiskProbe::HardState(node, ..) = probe else { panic!("only its election") };
@@ -176,7 +178,10 @@ impl Fixture {
 
     /// A replica leads, and the disks of its voters are checked.
     pub(crate) fn wins(&mut self, node: u32, term: u64) {
-        self.change(node, |state| (state.role, state.term) = (Role::Leader, Term(term)));
+        self.change(node, |state| {
+            state.role = Role::Leader;
+            state.term = Term(term);
+        });
         self.answer_probes();
     }
 
@@ -221,7 +226,9 @@ impl Fixture {
     /// Commits and applies up to an index.
     pub(crate) fn commit(&mut self, node: u32, index: u64, digest: u128) {
         self.change(node, |state| {
-            (state.commit, state.applied, state.digest) = (Index(index), Index(index), digest);
+            state.commit = Index(index);
+            state.applied = Index(index);
+            state.digest = digest;
         });
     }
 

@@ -235,7 +235,8 @@ impl History {
 
     /// An operation as its command and its client, for messages.
     pub(crate) fn show(&self, operation: &Operation) -> String {
-        let (key, value) = (self.name(operation.key), show_bytes(&operation.argument));
+        let key = self.name(operation.key);
+        let value = show_bytes(&operation.argument);
         let number = operation.number;
         let command = match operation.kind {
             Kind::Get | Kind::GetStale => format!("GET {key}"),

@@ -76,8 +76,8 @@ impl Incidents {
         engine: &Engine,
         patience: Span,
     ) {
-        let (own, first) =
-            (self.engines.entry(place).or_default(), engine.ring().partitioning().first());
+        let own = self.engines.entry(place).or_default();
+        let first = engine.ring().partitioning().first();
         if own.first.replace(first).is_some_and(|before| before != first) {
             own.switched = at;
         }
@@ -172,7 +172,8 @@ impl Partition {
             return;
         }
         if view.role == Role::Leader {
-            (self.term, self.applied) = (view.term, view.applied);
+            self.term = view.term;
+            self.applied = view.applied;
             self.follow_sparing(at, view, patience);
         }
         if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {

@@ -79,7 +79,9 @@ impl Forgotten {
         if self.is_overruled(replica.node) {
             self.overruled.retain(|node| *node != replica.node);
             let state = &mut replica.state;
-            (state.before, state.applied, state.commit) = (Index(0), Index(0), Index(0));
+            state.before = Index(0);
+            state.applied = Index(0);
+            state.commit = Index(0);
             // Its digest belongs to no index any more.
             state.within_entry = true;
         }
@@ -90,7 +92,8 @@ impl Checkers {
     /// Looks at a replica before the other checkers do. Returns whether it begins to lead without
     /// committed entries, and may do so.
     pub(super) fn follow_losses(&mut self, node: NodeId, new: &Observed<'_>) -> bool {
-        let (id, state) = (new.state.partition, &new.state);
+        let id = new.state.partition;
+        let state = &new.state;
         let Some(partition) = self.cluster.partition(id) else { return false };
         let Some(replica) = partition.place(node).map(|at| &partition.replicas[at]) else {
             return false;

@@ -454,7 +454,8 @@ impl Checkers {
             let commit = partition.commit();
             if let Some(place) = partition.place(node) {
                 let replica = &mut partition.replicas[place];
-                (replica.disk_damaged, replica.damaged_at) = (true, commit);
+                replica.disk_damaged = true;
+                replica.damaged_at = commit;
                 repair_is_new::note_damage(partition, place, self.found.at);
             }
         }

@@ -109,7 +109,8 @@ pub struct ReplicaState {
 impl ReplicaState {
     /// The plain part of a view.
     pub fn of(view: &ReplicaView<'_>) -> Self {
-        let (voters, committed) = (Voters::of(view.config), view.config_at(view.commit));
+        let voters = Voters::of(view.config);
+        let committed = view.config_at(view.commit);
         let is_committed = std::ptr::eq(committed, view.config);
         Self {
             partition: view.partition,

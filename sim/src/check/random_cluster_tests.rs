@@ -95,9 +95,12 @@ impl Cluster {
         let reused = self.mistake == Mistake::TermUsedTwice && self.chance.chance(1, 3);
         self.term += u64::from(!reused || self.term == 0);
         for voter in voters {
-            let (term, candidate) = (Term(self.term), Some(NodeId(node)));
+            let term = Term(self.term);
+            let candidate = Some(NodeId(node));
             self.fixture.change(voter, |state| {
-                (state.role, state.term, state.vote) = (Role::Follower, term, candidate);
+                state.role = Role::Follower;
+                state.term = term;
+                state.vote = candidate;
             });
         }
         if let Some(leader) = self.leader.filter(|leader| *leader != node) {
@@ -139,7 +142,9 @@ impl Cluster {
         let last = Index(own.entries.len() as u64);
         self.fixture.change(node, |state| {
             if state.term < term {
-                (state.term, state.vote, state.role) = (term, None, Role::Follower);
+                state.term = term;
+                state.vote = None;
+                state.role = Role::Follower;
             }
             state.last = last;
         });
@@ -199,7 +204,9 @@ impl Cluster {
         fake.lose_from(durable + 1);
         let state = &mut fake.state;
         state.role = Role::Follower;
-        (state.commit, state.applied, state.digest) = (Index(0), Index(0), 0);
+        state.commit = Index(0);
+        state.applied = Index(0);
+        state.digest = 0;
         self.fixture.recover(node);
     }
 }

@@ -29,7 +29,8 @@ pub(crate) fn take(bytes: &[u8]) -> Result<(Answer, bool, usize), String> {
             && let (inner @ 0.., length) = number(&bytes[used..])?
         {
             // Elements of a nested array count as elements of the outer one.
-            (left, used) = (left + inner, used + length);
+            left += inner;
+            used += length;
             continue;
         }
         let (reply, length) = one(&bytes[used..])?;

@@ -55,8 +55,10 @@ impl CacheIsFresh {
     /// A value that a client should have been told of by now.
     pub fn overdue(&self, at: Moment, client: usize) -> Option<String> {
         self.cached.range((client, 0)..=(client, u8::MAX)).find_map(|((_, counter), cached)| {
-            let (value, since) = (cached.0, cached.1.filter(|since| at.0 > since.0 + TOLD_WITHIN)?);
-            let (largest, since) = (self.acknowledged[counter], since.0 / 1_000);
+            let value = cached.0;
+            let since = cached.1.filter(|since| at.0 > since.0 + TOLD_WITHIN)?;
+            let largest = self.acknowledged[counter];
+            let since = since.0 / 1_000;
             Some(format!(
                 "client {client} keeps {value} of counter {counter}, which is {largest}; it is \
                  stale since {since} us"

@@ -84,7 +84,8 @@ pub fn is_write(name: &[u8]) -> bool {
 /// Carries out a write on one collection. Returns the new value, if the key still exists, and the
 /// answer.
 pub fn write(held: Option<&Held>, words: &[Vec<u8>]) -> (Option<Held>, Reply) {
-    let (mut held, argument) = (held.cloned().unwrap_or_else(|| new(&words[0])), &words[2..]);
+    let mut held = held.cloned().unwrap_or_else(|| new(&words[0]));
+    let argument = &words[2..];
     let reply = match &mut held {
         Held::Text(_) => panic!("the workload does not mix types"),
         Held::List(list) => write_list(list, &words[0], argument),

@@ -176,7 +176,8 @@ impl PartitionModel {
         match words[0].as_slice() {
             b"SETBIT" => {
                 let mut value = old.as_ref().map_or(Vec::new(), |held| held.bytes().to_vec());
-                let (byte, bit) = (number(&words[2]) as usize / 8, 128 >> (number(&words[2]) % 8));
+                let byte = number(&words[2]) as usize / 8;
+                let bit = 128 >> (number(&words[2]) % 8);
                 value.resize(value.len().max(byte + 1), 0);
                 let was_set = value[byte] & bit != 0;
                 value[byte] = if words[3] == b"1" { value[byte] | bit } else { value[byte] & !bit };
@@ -209,7 +210,8 @@ impl PartitionModel {
         let there = Reply::Integer(old.is_some().into());
         match word(0) {
             name @ (b"RENAME" | b"RENAMENX") => {
-                let (to, only_new) = ((keyspace, words[2].clone()), name == b"RENAMENX");
+                let to = (keyspace, words[2].clone());
+                let only_new = name == b"RENAMENX";
                 if old.is_none() {
                     return Reply::Error;
                 }

@@ -128,7 +128,8 @@ impl Replay {
         let args = ArgsBuffer::compose(&mut buffer, &mut bytes, sent.words);
         let Ok(spec) = command::resolve(&args) else { panic!("the workload sends known commands") };
         let words: Vec<Vec<u8>> = sent.words.iter().map(|word| word.to_vec()).collect();
-        let (keyspace, mut since) = (sent.keyspace, self.model.now());
+        let keyspace = sent.keyspace;
+        let mut since = self.model.now();
         let every = matches!(spec.scope, Scope::EveryRead(_) | Scope::Scan | Scope::RandomKey);
         let in_parts = sent.in_cluster_mode && every;
         let writes = match spec.scope {
@@ -225,7 +226,8 @@ impl Replay {
         let Some(&step) = self.steps.get(view.applied.0 as usize).filter(|_| comparable) else {
             return;
         };
-        let (mut count, mut wrong) = (0, None);
+        let mut count = 0;
+        let mut wrong = None;
         for keyspace in 0..KEYSPACES {
             view.store().scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, value| {
                 let ends = value.expires_at.map(|at| at.0);
@@ -293,7 +295,8 @@ impl Replay {
             let answer = self.model.write(write.keyspace, &write.words);
             write.done.push((self.model.now(), answer));
             if write.done.len() > write.most {
-                let (times, most) = (write.done.len(), write.most);
+                let times = write.done.len();
+                let most = write.most;
                 found.report(NAME, || {
                     format!("{operation:?} took effect {times} times, but was sent and not refused {most} times")
                 });
@@ -415,7 +418,8 @@ mod tests {
 
         fn asks(&mut self, client: u32, line: &str) {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let (stale, in_cluster_mode) = (Span(0), false);
+            let stale = Span(0);
+            let in_cluster_mode = false;
             let sent = SentCommand { client, keyspace: 0, words: &words, stale, in_cluster_mode };
             self.replay.sent(Moment(self.index.0), &sent);
         }

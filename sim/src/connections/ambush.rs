@@ -70,7 +70,8 @@ impl Ambush {
 impl Clients<'_> {
     /// About half of the generated clients lie in wait at a node.
     pub(crate) fn begin_ambush(&mut self, node: usize, span: Time) {
-        let (dice, until) = (self.machines.chances.plan.bits(), self.machines.now + span);
+        let dice = self.machines.chances.plan.bits();
+        let until = self.machines.now + span;
         let order = Order { node, until, acts: AMBUSH_ACTS, is_rush: false };
         let chosen = (0..self.connections.clients.len()).filter(|it| self.lot(*it, dice) < 128);
         self.connections.ambush.orders = chosen.map(|client| (client, order)).collect();
@@ -78,7 +79,8 @@ impl Clients<'_> {
 
     /// The generated clients that are free act at once, about a quarter of them at this node.
     pub(crate) fn begin_rush(&mut self, node: usize) {
-        let (dice, now) = (self.machines.chances.plan.bits(), self.machines.now);
+        let dice = self.machines.chances.plan.bits();
+        let now = self.machines.now;
         for client in 0..self.connections.clients.len() {
             if self.connections.waits(client)
                 || self.connections.ambush.order(client, now).is_some()

@@ -86,7 +86,8 @@ impl Clients<'_> {
 
     /// Adds to the trace that a client stops waiting for its oldest command, if it has one.
     pub(crate) fn show_no_answer(&mut self, client: usize) {
-        let (state, now) = (&self.connections.clients[client], self.machines.now);
+        let state = &self.connections.clients[client];
+        let now = self.machines.now;
         let Some(&Pending { since, ref text, .. }) = state.pending.front() else { return };
         let what = format_args!("{text} has no answer after {} ms", (now - since) / MS);
         let node = Party::node(state.node);

@@ -22,7 +22,8 @@ impl Clients<'_> {
     pub(crate) fn check_cause(&mut self, client: usize, reply: &[u8]) {
         let state = &self.connections[client];
         let Some(pending) = state.pending.front() else { return };
-        let (name, since) = (pending.sent.spec.map(|spec| spec.name), pending.since);
+        let name = pending.sent.spec.map(|spec| spec.name);
+        let since = pending.since;
         let is_write = writes(pending);
         if reply[0] == b'-' || reply::has_lost_outcome(reply) {
             let route = self.route_of(client, pending);
@@ -65,17 +66,21 @@ impl Clients<'_> {
     }
 
     fn is_seen(&self, cause: Seen, (client, pending): (usize, &Pending), route: &Route) -> bool {
-        let (state, incidents) = (&self.connections[client], &self.connections.incidents);
+        let state = &self.connections[client];
+        let incidents = &self.connections.incidents;
         let is_page = pending.sent.spec.is_some_and(|spec| spec.name == "backup|next");
         let sent = Moment(if is_page { state.backup_since } else { pending.since });
-        let (machines, options) = (&*self.machines, self.options);
+        let machines = &*self.machines;
+        let options = self.options;
         let switched =
             incidents.switched(state.node, machines.partitioning().first(), Moment(machines.now));
         let mut later = state.pending.iter().skip(1);
-        let (mut consensus, mut eventual) = (route.consensus.iter(), route.eventual.iter());
+        let mut consensus = route.consensus.iter();
+        let mut eventual = route.eventual.iter();
         let corrupt =
             consensus.clone().filter_map(|id| incidents.corrupt(*id)).max().unwrap_or_default();
-        let (node, earlier) = (state.node, pending.since.saturating_sub(options.timing.patience.0));
+        let node = state.node;
+        let earlier = pending.since.saturating_sub(options.timing.patience.0);
         let has_limit = options.pressure.is_some() || within_budget::applies(&options.limits);
         match cause {
             Seen::LongWait => self.has_waited(pending),
@@ -139,7 +144,8 @@ impl Clients<'_> {
 
     /// A leader may have drawn lower limits than those of the seed.
     fn may_have_met_full_queue(&self, pending: &Pending, route: &Route) -> bool {
-        let (machines, options) = (&*self.machines, self.options);
+        let machines = &*self.machines;
+        let options = self.options;
         let are_low = |it: &Limits| {
             it.waiting_reads <= 2 || it.waiting_bytes.min(it.uncommitted_bytes) <= 4 << 10
         };
@@ -164,7 +170,8 @@ impl Clients<'_> {
     /// Whether the engine of a client has waited for the users since its start, and has had no way
     /// to get them.
     fn are_users_out_of_reach(&self, client: usize, pending: &Pending) -> bool {
-        let (machines, patience) = (&*self.machines, self.options.timing.patience.0);
+        let machines = &*self.machines;
+        let patience = self.options.timing.patience.0;
         let place @ (node, _) = self.connections.place_of(client);
         let is_loading = self.connections.readiness.of(place, machines).is_some_and(|it| {
             it.loaded.is_none_or(|at| at >= pending.since)

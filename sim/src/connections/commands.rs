@@ -62,10 +62,11 @@ impl Clients<'_> {
         self.connections[client].sent_at = since;
         let key = parts.get(1).filter(|_| operations.1 == 1);
         let partition = key.map(|key| self.machines.partitioning().partition_of(key));
-        let (tag, users) = (Box::new(()), self.users_in_force(client));
+        let tag = Box::new(());
+        let users = self.users_in_force(client);
         let epoch = self.epoch_at(client).unwrap_or(Epoch(0));
-        let (state, uses) =
-            (&mut self.connections.clients[client], self.connections.features.sent(client, parts));
+        let state = &mut self.connections.clients[client];
+        let uses = self.connections.features.sent(client, parts);
         let pending = Pending {
             since,
             operations,
@@ -82,7 +83,9 @@ impl Clients<'_> {
         };
         state.pending.push_back(pending);
         state.guard.sent(parts);
-        let (node, thread, boot) = (state.node, state.thread, state.boot);
+        let node = state.node;
+        let thread = state.thread;
+        let boot = state.boot;
         self.trace_command((client, node), partition, parts);
         self.note_read(client, operations, partition, false);
         // A connection to a machine that lost power still looks open to the client. Commands sent
@@ -198,7 +201,8 @@ impl Clients<'_> {
         words: &[&[u8]],
     ) {
         if self.trace.is_detailed() {
-            let (party, peer) = (Party::client(client), Some(Party::node(node)));
+            let party = Party::client(client);
+            let peer = Some(Party::node(node));
             let text = trace::show_words(words.iter().copied());
             self.trace.add(Record {
                 at: self.machines.now,

@@ -25,7 +25,8 @@ pub(super) struct Crowds(BTreeMap<(Crowd, usize, usize), Time>);
 impl Crowds {
     /// An engine with a share for clients has finished a turn.
     pub(super) fn after_turn(&mut self, now: Time, (node, thread): (usize, usize), books: &Books) {
-        let (held, uses_reserve) = (booked(books), books.heap().room() == 0);
+        let held = booked(books);
+        let uses_reserve = books.heap().room() == 0;
         for (crowd, holds) in [
             (Crowd::DropsReplies, uses_reserve || held >= SHARE / 8),
             (Crowd::ClosesOwn, uses_reserve || held >= SHARE / 2),
@@ -53,7 +54,8 @@ mod tests {
 
     #[test]
     fn a_crowd_counts_at_its_own_node_until_it_is_seen_to_be_gone() {
-        let (mut crowds, books) = (Crowds::default(), Books::new(Budget::default()));
+        let mut crowds = Crowds::default();
+        let books = Books::new(Budget::default());
         for (now, bytes) in [(1, SHARE / 4), (5, 0), (9, 0)] {
             books.set(Holder::Output, bytes);
             crowds.after_turn(now, (0, 1), &books);

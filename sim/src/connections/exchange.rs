@@ -53,7 +53,8 @@ impl Clients<'_> {
         let Some((Violation { what, .. }, command)) = self.violation_mut().zip(command) else {
             return;
         };
-        let (command, mut reply) = (command.show(), on_one_line(&reply::show(reply)));
+        let command = command.show();
+        let mut reply = on_one_line(&reply::show(reply));
         if let Some((end, _)) = reply.char_indices().nth(REPLY_CHARS) {
             reply.replace_range(end.., "...");
         }

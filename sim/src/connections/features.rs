@@ -71,7 +71,8 @@ pub(crate) struct Features {
 impl Features {
     /// A client sends a command.
     pub(crate) fn sent(&mut self, client: usize, words: &[&[u8]]) -> Uses {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, words);
         let Ok(spec) = command::resolve(&args) else { return Uses::default() };
         let connection = self.connections.entry(client).or_default();
@@ -84,8 +85,8 @@ impl Features {
             }
             "watch" => connection.has_watched = true,
             "multi" => {
-                let (keyspace, needs_more) =
-                    (connection.keyspace, connection.has_watched || connection.queued.is_some());
+                let keyspace = connection.keyspace;
+                let needs_more = connection.has_watched || connection.queued.is_some();
                 connection.queued =
                     Some(Uses { is_transaction: true, keys: Vec::new(), keyspace, needs_more });
                 return Uses::default();

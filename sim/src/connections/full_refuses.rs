@@ -15,7 +15,8 @@ use crate::queue::Time;
 impl Clients<'_> {
     /// The next reply to a client acknowledges a write that may grow a key.
     pub(crate) fn check_growth(&mut self, client: usize, key: Key<'_>, is_script: bool) {
-        let (state, sizes) = (&self.connections[client], &self.connections.harm.sizes);
+        let state = &self.connections[client];
+        let sizes = &self.connections.harm.sizes;
         let pending = state.pending.front().expect("it gets a reply");
         let since = pending.since.saturating_sub(REPORT_AGE);
         let rings = || self.machines.rings.since(pending.epoch);
@@ -32,7 +33,8 @@ impl Clients<'_> {
                 && !Excuse::ScriptAmidEviction.count_if(is_script && sizes.may_evict(full, since))
         };
         if let Some(full) = (0..self.machines.nodes.len()).find(forbids) {
-            let (name, full) = (key.name.escape_ascii(), full + 1);
+            let name = key.name.escape_ascii();
+            let full = full + 1;
             let what = format!("a write of `{name}` is accepted, although node {full} is full");
             self.report_violation(NAME, what);
         }
@@ -46,7 +48,8 @@ impl Clients<'_> {
         full: usize,
         since: Time,
     ) -> bool {
-        let (node, sizes) = (self.connections[client].node, &self.connections.harm.sizes);
+        let node = self.connections[client].node;
+        let sizes = &self.connections.harm.sizes;
         let id = ring.partitioning_for(key.keyspace).home_of(key);
         let is_out = |other: usize| {
             other == full
@@ -75,8 +78,10 @@ impl Clients<'_> {
 
     /// A node with this memory limit has finished a turn.
     pub(super) fn check_hard_limit(&mut self, node: usize, maxmemory: u64) {
-        let (machines, sizes) = (&*self.machines, &self.connections.harm.sizes);
-        let (bytes, limits) = (sizes.least_bytes(node), &self.options.limits);
+        let machines = &*self.machines;
+        let sizes = &self.connections.harm.sizes;
+        let bytes = sizes.least_bytes(node);
+        let limits = &self.options.limits;
         let has_quotas = within_budget::has_process(limits)
             && machines.rings.newest().level() >= Level::RELEASE_0_4;
         if !has_quotas || bytes <= hard_limit::most_bytes(maxmemory, 0) {

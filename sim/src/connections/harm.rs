@@ -46,9 +46,11 @@ impl Clients<'_> {
         limits: Option<Capacity>,
         had_input: bool,
     ) {
-        let (machines, harm) = (&*self.machines, &mut self.connections.harm);
+        let machines = &*self.machines;
+        let harm = &mut self.connections.harm;
         let Some(engine) = &machines.nodes[node].threads[thread].engine else { return };
-        let (now, first) = (machines.now, engine.ring().partitioning().first());
+        let now = machines.now;
+        let first = engine.ring().partitioning().first();
         if harm.firsts.insert((node, thread), first).is_some_and(|before| before != first) {
             self.connections.serializable.switched(Moment(now));
         }
@@ -94,7 +96,8 @@ impl Clients<'_> {
         if changes == 0 {
             return;
         }
-        let (machines, connections) = (&*self.machines, &mut *self.connections);
+        let machines = &*self.machines;
+        let connections = &mut *self.connections;
         let loaded = connections.readiness.of(place, machines).and_then(|it| it.loaded);
         let engine = machines.nodes[place.0].threads[place.1].engine.as_ref();
         // A login by unconfirmed users is checked again. A second change hides the first.
@@ -141,8 +144,8 @@ impl Clients<'_> {
     /// know since the command was sent.
     pub(crate) fn may_be_full(&self, client: usize, sent: Time) -> bool {
         // A transaction has a few commands.
-        let (node, bytes) =
-            (self.connections[client].node, 4 * self.connections.harm.longest as u64);
+        let node = self.connections[client].node;
+        let bytes = 4 * self.connections.harm.longest as u64;
         (0..self.machines.nodes.len()).any(|other| {
             let since = heard_since(node, other, sent, self.machines);
             self.connections.harm.sizes.was_full(other, bytes, since)
@@ -165,7 +168,8 @@ impl Clients<'_> {
 
     /// A node closes a connection. A dialog states by itself when that must happen.
     pub(crate) fn check_close(&mut self, (node, client): (usize, usize)) {
-        let (state, machines) = (&self.connections[client], &*self.machines);
+        let state = &self.connections[client];
+        let machines = &*self.machines;
         if !state.connected
             || state.node != node
             || state.inbox.is_some()

@@ -7,7 +7,8 @@ use crate::rare::Rare;
 impl Clients<'_> {
     /// Whether a client awaits no reply, and has been silent for that long by the fastest clock.
     pub(super) fn has_idled_out(&self, client: usize) -> bool {
-        let (state, clocks) = (&self.connections[client], &self.options.clocks);
+        let state = &self.connections[client];
+        let clocks = &self.options.clocks;
         let settings = self.machines.client_settings(state.node, self.options);
         let timeout = settings.map_or(0, |it| it.timeout_s) * SECOND;
         let silence = self.machines.now - state.sent_at + MS;

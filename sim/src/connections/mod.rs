@@ -116,7 +116,8 @@ impl Clients<'_> {
         let node = self.connections.clients.len() % self.machines.nodes.len();
         let thread = self.connections.clients.len() / self.machines.nodes.len()
             % self.options.engines as usize;
-        let (workload, chance) = (&self.options.workload, self.machines.streams.of(Concern::Modes));
+        let workload = &self.options.workload;
+        let chance = self.machines.streams.of(Concern::Modes);
         let in_cluster_mode = chance.chance(workload.in_cluster_mode, 100);
         let read_only = chance.chance(workload.read_only, 100);
         self.connections.clients.push(Client {
@@ -159,8 +160,9 @@ impl Clients<'_> {
         known.unwrap_or_else(|| {
             let client = self.add_client();
             let state = &mut self.connections.clients[client];
-            (state.name, state.in_cluster_mode, state.read_only) =
-                (Some(name.into()), false, false);
+            state.name = Some(name.into());
+            state.in_cluster_mode = false;
+            state.read_only = false;
             self.trace.name_client(client as u32, name);
             client
         })
@@ -180,9 +182,12 @@ impl Clients<'_> {
             return false;
         }
         let state = &mut self.connections.clients[client];
-        (state.node, state.connected, state.boot) = (node, true, self.machines.nodes[node].boot);
+        state.node = node;
+        state.connected = true;
+        state.boot = self.machines.nodes[node].boot;
         state.sent_at = self.machines.now;
-        let (id, thread) = (ClientId(client as u32), self.connections.clients[client].thread);
+        let id = ClientId(client as u32);
+        let thread = self.connections.clients[client].thread;
         self.machines.input(node, thread, Input::Opened(id));
         if self.connections.clients[client].in_cluster_mode {
             self.machines.input(node, thread, Input::InClusterMode(id));
@@ -230,7 +235,9 @@ impl Clients<'_> {
         if !state.connected {
             return;
         }
-        (state.connected, state.user, state.keyspace) = (false, None, Keyspace(0));
+        state.connected = false;
+        state.user = None;
+        state.keyspace = Keyspace(0);
         if state.name.is_some() || self.trace.is_detailed() {
             let kind = if state.name.is_some() { trace::Kind::Note } else { trace::Kind::Hangup };
             tell!(self, Party::client(client), kind, "is disconnected");
@@ -240,7 +247,9 @@ impl Clients<'_> {
         state.partial.clear();
         state.permanent_keys = Known::default();
         (state.transaction, state.guard) = Default::default();
-        let (node, thread, boot) = (state.node, state.thread, state.boot);
+        let node = state.node;
+        let thread = state.thread;
+        let boot = state.boot;
         self.checkers.gone(client as u32);
         self.connections.model.gone(client as u32);
         self.findings.eventual.gone(client as u32);
@@ -349,12 +358,16 @@ impl Connections {
     /// Makes a client a subscriber.
     pub(crate) fn start_listening(&mut self, client: usize) {
         let state = &mut self.clients[client];
-        (state.listens, state.in_cluster_mode, state.read_only) = (true, false, false);
+        state.listens = true;
+        state.in_cluster_mode = false;
+        state.read_only = false;
     }
 
     /// Makes a client a worker.
     pub(crate) fn start_working(&mut self, client: usize) {
         let state = &mut self.clients[client];
-        (state.works, state.in_cluster_mode, state.read_only) = (true, false, false);
+        state.works = true;
+        state.in_cluster_mode = false;
+        state.read_only = false;
     }
 }

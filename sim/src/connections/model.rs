@@ -46,7 +46,8 @@ impl Clients<'_> {
             }
         }
         let stale = self.staleness(client).unwrap_or_default();
-        let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);
+        let state = &mut self.connections.clients[client];
+        let rows = &mut self.counts.rows;
         let reader = Reader { stale, in_cluster_mode: state.in_cluster_mode };
         let verdict = self.connections.model.answered(
             (Moment(self.machines.now), client as u32),
@@ -78,7 +79,8 @@ impl Clients<'_> {
 
     /// Why a blocked client of a node may have timed out, although an element was there.
     fn excuse_timeout(&self, node: usize, missed: &Missed) -> Option<Excuse> {
-        let (machines, since) = (&*self.machines, missed.began.minus_ms(RECOVERS_MS));
+        let machines = &*self.machines;
+        let since = missed.began.minus_ms(RECOVERS_MS);
         let has_had = |millis| missed.ready.plus_ms(millis) <= missed.until;
         if !has_had(WAKES_MS) {
             return Some(Excuse::ElementCameLate);
@@ -101,7 +103,8 @@ impl Clients<'_> {
     pub(crate) fn follow_logs(&mut self, node: usize, thread: usize, is_thorough: bool) {
         let engine = self.machines.nodes[node].threads[thread].engine.as_ref();
         if let Some(engine) = engine {
-            let (at, patience) = (Moment(self.machines.now), self.options.timing.patience);
+            let at = Moment(self.machines.now);
+            let patience = self.options.timing.patience;
             self.connections.incidents.after_turn(at, (node, thread), engine, patience);
             self.connections.readiness.after_turn((node, thread), engine, self.machines);
             self.connections.cursors.after_turn(at, (node, thread), engine.ring().level());
@@ -113,7 +116,8 @@ impl Clients<'_> {
             self.machines.network.hinder((node, node), busy_until);
         }
         let Some(engine) = engine.filter(|_| self.connections.follows_logs) else { return };
-        let (at, checker) = (Moment(self.machines.now), &mut self.connections.model);
+        let at = Moment(self.machines.now);
+        let checker = &mut self.connections.model;
         checker.clock_shows(at, NodeId(node as u32 + 1), engine.wall());
         let verdict = checker.after_turn(at, engine, is_thorough, &mut self.counts.rows);
         if self.options.workload.caches > 0 {
@@ -130,7 +134,8 @@ impl Clients<'_> {
             .iter()
             .flat_map(|node| &node.threads)
             .filter(|_| self.connections.follows_logs);
-        let (at, rows) = (Moment(self.machines.now), &mut self.counts.rows);
+        let at = Moment(self.machines.now);
+        let rows = &mut self.counts.rows;
         let mut engines =
             threads.filter_map(|thread| thread.engine.as_ref()).collect::<Vec<_>>().into_iter();
         let verdict =

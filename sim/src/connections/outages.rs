@@ -10,7 +10,8 @@ use crate::queue::Time;
 impl Clients<'_> {
     /// Whether a node has been unable to reach a working leader of a partition since then.
     pub(super) fn has_had_outage(&self, node: usize, id: PartitionId, since: Time) -> bool {
-        let (machines, since) = (&*self.machines, since.saturating_sub(self.time_to_notice()));
+        let machines = &*self.machines;
+        let since = since.saturating_sub(self.time_to_notice());
         let own = self.connections.readiness.of((node, machines.engine_of(id)), machines);
         let is_out = |id: PartitionId| {
             self.connections.incidents.stalled(id, Moment(machines.now)) >= Moment(since)
@@ -72,7 +73,8 @@ impl Clients<'_> {
     /// Whether a node has been unable to exchange messages about clients with some other node since
     /// then: by a fault, a start, a stop or the feature level.
     pub(crate) fn has_missed_node(&self, node: usize, since: Time) -> bool {
-        let (machines, since) = (&*self.machines, since.saturating_sub(self.time_to_notice()));
+        let machines = &*self.machines;
+        let since = since.saturating_sub(self.time_to_notice());
         let is_steady = |other: usize| {
             let times = |thread| self.connections.readiness.of((other, thread), machines);
             let machine = &machines.nodes[other];
@@ -99,7 +101,8 @@ impl Clients<'_> {
     }
 
     fn has_served(&self, (replica, node): (usize, usize), id: PartitionId, since: Time) -> bool {
-        let (machines, thread) = (&*self.machines, self.machines.engine_of(id));
+        let machines = &*self.machines;
+        let thread = self.machines.engine_of(id);
         // A command fails with the attempt of an earlier one, which ends after this silence.
         let silence = 4 * self.options.timing.resend_every.0;
         let since = since.saturating_sub(self.time_to_notice() + silence);

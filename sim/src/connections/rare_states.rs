@@ -53,7 +53,8 @@ impl Clients<'_> {
             Rare::InvalidatedInResharding
                 .count_if(self.machines.rings.newest().reshard().is_some());
         } else if reply.starts_with(b"-") {
-            let (kind, text) = (kind_of(client, spec), String::from_utf8_lossy(reply));
+            let kind = kind_of(client, spec);
+            let text = String::from_utf8_lossy(reply);
             for (of, part, state) in ERRORS {
                 state.count_if(kind == Some(*of) && text.contains(part));
             }

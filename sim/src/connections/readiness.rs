@@ -49,7 +49,8 @@ impl Readiness {
         engine: &Engine,
         machines: &Machines,
     ) {
-        let (now, machine) = (machines.now, &machines.nodes[place.0]);
+        let now = machines.now;
+        let machine = &machines.nodes[place.0];
         let own = self.0.entry(place).or_default();
         if own.boot != Some(machine.boot) {
             *own = EngineTimes { boot: Some(machine.boot), started: now, ..EngineTimes::default() };
@@ -60,12 +61,15 @@ impl Readiness {
         if engine.ring().level() >= Level::RELEASE_0_7 {
             own.upgraded.get_or_insert(now);
         }
-        let (life, stepped_ms) = (Some(engine.life()), machine.clock.stepped_ms());
+        let life = Some(engine.life());
+        let stepped_ms = machine.clock.stepped_ms();
         if own.life != life {
             own.born = now;
         }
         if (own.life, own.stepped_ms) != (life, stepped_ms) || machine.clock.is_frozen() {
-            (own.life, own.stepped_ms, own.upset) = (life, stepped_ms, now);
+            own.life = life;
+            own.stepped_ms = stepped_ms;
+            own.upset = now;
         }
         if own.behind_since.is_some_and(|since| since + RING_SPREADS < now) {
             own.outdated = now;

@@ -16,8 +16,10 @@ pub(super) struct Route {
 impl Clients<'_> {
     /// The route of the oldest pending command of a client, by any ring since it was sent.
     pub(super) fn route_of(&self, client: usize, pending: &Pending) -> Route {
-        let (machines, uses) = (&*self.machines, &pending.uses);
-        let (ring, mut route) = (machines.rings.newest(), Route::default());
+        let machines = &*self.machines;
+        let uses = &pending.uses;
+        let ring = machines.rings.newest();
+        let mut route = Route::default();
         let first = machines.rings.since(pending.epoch).next();
         let is_eventual = |keyspace: Keyspace| ring.eventual_keyspaces().has(keyspace);
         if !self.knows_keys(client, pending) {

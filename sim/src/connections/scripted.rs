@@ -86,8 +86,8 @@ impl Clients<'_> {
         let scripted = self.connections.clients.iter_mut().filter(|client| client.name.is_some());
         for pending in scripted.flat_map(|client| &mut client.pending) {
             let (first, count) = pending.operations;
-            let (ids, history) =
-                ((first.0..first.0 + count).map(OperationId), self.checkers.history());
+            let ids = (first.0..first.0 + count).map(OperationId);
+            let history = self.checkers.history();
             let mut keys = ids.clone().map(|id| history.name(history.operation(id).key));
             if keys.any(|key| self.connections.followed.is_dropped(key.as_bytes())) {
                 ids.for_each(|id| {

@@ -25,16 +25,22 @@ impl Clients<'_> {
     /// Connects such a client.
     pub(crate) fn open_unchecked(&mut self, client: usize, (node, thread): (usize, usize)) {
         let boot = self.machines.nodes[node].boot;
-        let (id, state) = (ClientId(client as u32), &mut self.connections.clients[client]);
-        (state.node, state.thread, state.boot) = (node, thread, boot);
-        (state.connected, state.listens, state.inbox) = (true, true, Some(Vec::new()));
+        let id = ClientId(client as u32);
+        let state = &mut self.connections.clients[client];
+        state.node = node;
+        state.thread = thread;
+        state.boot = boot;
+        state.connected = true;
+        state.listens = true;
+        state.inbox = Some(Vec::new());
         self.machines.input(node, thread, Input::Opened(id));
     }
 
     /// Such a client sends a command, unless its connection has ended.
     pub(crate) fn send_unchecked(&mut self, client: usize, words: &[&[u8]], is_reported: bool) {
         if self.connections.clients[client].connected {
-            let ((node, thread), bytes) = (self.connections.place_of(client), self.encode(words));
+            let (node, thread) = self.connections.place_of(client);
+            let bytes = self.encode(words);
             self.trace_command((client, node), None, words);
             self.machines.input(node, thread, Input::Request(ClientId(client as u32), bytes));
             if is_reported {

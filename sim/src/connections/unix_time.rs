@@ -26,7 +26,8 @@ impl Clients<'_> {
     /// Whether late heartbeats explain that a leader has taken the clocks of the others for this
     /// much slower than they were, at some moment from `since` on. Counts the excuse.
     pub(crate) fn excuses_slow_clock(&self, since: Moment, millis: u64) -> bool {
-        let (nodes, since) = (0..self.machines.nodes.len(), since.minus_ms(REMEMBERED_MS));
+        let nodes = 0..self.machines.nodes.len();
+        let since = since.minus_ms(REMEMBERED_MS);
         let is_prompt =
             |node| nodes.clone().all(|other| self.machines.network.is_prompt(node, other, since.0));
         let most = self.machines.now / MS + self.checkers.wall_clocks().spread();

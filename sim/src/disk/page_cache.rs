@@ -38,7 +38,8 @@ impl Disk {
         let mut part = file.seen().iter().skip(offset).take(most).copied().collect();
         for write in &file.pending {
             let start = write.offset as usize;
-            let (from, to) = (start.max(offset), (start + write.bytes.len()).min(offset + most));
+            let from = start.max(offset);
+            let to = (start + write.bytes.len()).min(offset + most);
             if from < to {
                 put(&mut part, from - offset, &write.bytes[from - start..to - start]);
             }

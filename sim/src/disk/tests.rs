@@ -14,7 +14,8 @@ fn chance(seed: u64) -> Chance {
 fn synced_bytes_survive_a_power_cut_and_unsynced_ones_may_not() {
     let mut kept = 0;
     for seed in 0..100 {
-        let (mut disk, mut pool) = (Disk::default(), Pool::default());
+        let mut disk = Disk::default();
+        let mut pool = Pool::default();
         disk.write(LOG, 0, b"first".to_vec(), 0);
         disk.synced(&mut pool, LOG);
         disk.write(LOG, 5, b"second".to_vec(), 0);
@@ -29,7 +30,8 @@ fn synced_bytes_survive_a_power_cut_and_unsynced_ones_may_not() {
 #[test]
 fn a_new_file_that_was_never_synced_may_vanish() {
     let gone = |seed| {
-        let (mut disk, mut pool) = (Disk::default(), Pool::default());
+        let mut disk = Disk::default();
+        let mut pool = Pool::default();
         disk.write(LOG, 0, b"first".to_vec(), 0);
         disk.power_cut(&mut pool, Cut::Torn, &mut chance(seed));
         disk.listing().is_empty()
@@ -40,7 +42,9 @@ fn a_new_file_that_was_never_synced_may_vanish() {
 
 #[test]
 fn a_start_syncs_only_the_files_that_it_reads() {
-    let (mut disk, mut pool, unread) = (Disk::default(), Pool::default(), FileId::Segment(2));
+    let mut disk = Disk::default();
+    let mut pool = Pool::default();
+    let unread = FileId::Segment(2);
     disk.write(LOG, 0, b"first".to_vec(), 0);
     disk.write(unread, 0, b"second".to_vec(), 0);
     disk.open(false);
@@ -52,7 +56,8 @@ fn a_start_syncs_only_the_files_that_it_reads() {
 
 #[test]
 fn a_clean_stop_loses_nothing() {
-    let (mut disk, mut pool) = (Disk::default(), Pool::default());
+    let mut disk = Disk::default();
+    let mut pool = Pool::default();
     disk.write(LOG, 0, b"first".to_vec(), 0);
     disk.process_gone(&mut pool);
     disk.power_cut(&mut pool, Cut::Torn, &mut chance(1));
@@ -61,7 +66,8 @@ fn a_clean_stop_loses_nothing() {
 
 #[test]
 fn the_page_cache_shows_the_bytes_of_a_failed_sync_until_it_is_dropped() {
-    let (mut disk, mut pool) = (Disk::default(), Pool::default());
+    let mut disk = Disk::default();
+    let mut pool = Pool::default();
     disk.write(LOG, 0, b"first".to_vec(), 0);
     disk.synced(&mut pool, LOG);
     disk.write(LOG, 5, vec![7; 100 * SECTOR], 0);
@@ -80,7 +86,8 @@ fn the_page_cache_shows_the_bytes_of_a_failed_sync_until_it_is_dropped() {
 fn damage_stays_below_the_synced_length_that_a_later_write_recorded() {
     for seed in 0..100 {
         for how in Damage::ALL {
-            let (mut disk, mut pool) = (Disk::default(), Pool::default());
+            let mut disk = Disk::default();
+            let mut pool = Pool::default();
             for number in [1, 2] {
                 let file = FileId::Segment(number);
                 for part in 0..3 {

@@ -9,7 +9,10 @@ use crate::queue::MS;
 
 const EXTREMES: &[fn(&mut Options)] = &[
     // Each further command finds a full queue.
-    |it| (it.limits.client_pending, it.limits.client_reads) = (1, 1),
+    |it| {
+        it.limits.client_pending = 1;
+        it.limits.client_reads = 1;
+    },
     |it| it.limits.client_reads = 1,
     |it| it.limits.outbox = 1,
     |it| it.limits.waiting_reads = 1,
@@ -21,7 +24,10 @@ const EXTREMES: &[fn(&mut Options)] = &[
     // Watchers, tracking and reshardings lose their place in the history of changes.
     |it| it.limits.changes_bytes = 2 << 10,
     // Nearly each command on a collection is a long one.
-    |it| (it.limits.steps, it.limits.write_steps) = (2, 2),
+    |it| {
+        it.limits.steps = 2;
+        it.limits.write_steps = 2;
+    },
     // Long commands end at once, or last while other things happen.
     |it| it.work_takes = 0,
     |it| it.work_takes = 40 * MS,

@@ -190,7 +190,8 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     if !chance.chance(1, 2) {
         return;
     }
-    let (only_joins, least_factor) = (chance.chance(1, 6), pick(chance, &[1, 2, 3]));
+    let only_joins = chance.chance(1, 6);
+    let least_factor = pick(chance, &[1, 2, 3]);
     let elastic = Elastic {
         founders: pick(chance, &[1, 2, 3, 3, 5, 7]).min(options.nodes),
         zones: pick(chance, &[1, 1, 2, 3]),
@@ -210,8 +211,11 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     options.faults.weights[Fault::BreakMove as usize] = sometimes(chance, &[1]) as u32;
     if elastic.calm {
         let quiet = Options::quiet(options.seed, options.nodes);
-        (options.network, options.disk.hiccups, options.faults) = (quiet.network, 0, quiet.faults);
-        (options.phases, options.timing.patience) = (quiet.phases, quiet.timing.patience);
+        options.network = quiet.network;
+        options.disk.hiccups = 0;
+        options.faults = quiet.faults;
+        options.phases = quiet.phases;
+        options.timing.patience = quiet.timing.patience;
         options.workload.notices = !options.workload.mixed_commands;
     }
     // In a large cluster, the only possible relay may be no neighbour.
@@ -262,7 +266,8 @@ fn draw_workers(chance: &mut Chance, options: &mut Options) {
         options.workload.workers = 6;
         if chance.chance(1, 4) {
             // As many messages come twice as are lost, so their number does not show a loss.
-            (options.network.loss, options.network.duplication) = (3_000, 3_000);
+            options.network.loss = 3_000;
+            options.network.duplication = 3_000;
         }
     }
 }
@@ -464,22 +469,27 @@ fn draw_lease_ends(chance: &mut Chance, options: &mut Options) {
         // The key changes faster than some messages arrive, and replicas may hardly lag.
         options.timing.max_staleness = Span::millis(2);
         let network = &mut options.network;
-        (network.latency, network.spread) = (MS / 20, 20 * MS);
+        network.latency = MS / 20;
+        network.spread = 20 * MS;
         let workload = &mut options.workload;
-        (workload.keys, workload.think, workload.read_only) = (1, 10 * MS, 50);
+        workload.keys = 1;
+        workload.think = 10 * MS;
+        workload.read_only = 50;
     }
     if chance.chance(1, 4) {
         options.timing.drift_ppm = pick(chance, &[20_000, 200_000, 200_000]);
         let allowed = options.timing.drift_ppm / 2;
         let ppm = if options.reads == Reads::Quorum { allowed + 1_000 } else { allowed };
-        (options.clocks.ppm, options.clocks.fault_ppm) = (ppm, ppm);
+        options.clocks.ppm = ppm;
+        options.clocks.fault_ppm = ppm;
         options.clocks.extreme = true;
     }
 }
 
 /// Varies the settings in which nodes may differ.
 pub fn vary_settings(mut config: EngineConfig, chance: &mut Chance) -> EngineConfig {
-    let (timing, limits) = (&mut config.timing, &mut config.limits);
+    let timing = &mut config.timing;
+    let limits = &mut config.limits;
     timing.election_timeout.0 = timing.election_timeout.0 * chance.between(2, 4) / 2;
     timing.lease.0 = timing.election_timeout.0 / pick(chance, &[1, 1, 4, 16]);
     timing.election_spread.0 *= chance.between(1, 2);

@@ -11,7 +11,9 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     if chance.chance(1, 10) {
         workload.mixed_commands = true;
-        (workload.watchers, workload.permanent_keys, workload.transactions) = (0, 0, 0);
+        workload.watchers = 0;
+        workload.permanent_keys = 0;
+        workload.transactions = 0;
     }
     if workload.mixed_commands || chance.chance(1, 3) {
         workload.modelled = pick(chance, &[1, 2, 2, 3]);

@@ -14,7 +14,8 @@ pub(super) const VOLATILE: [Policy; 4] =
 
 /// Gives the nodes limits, and one of some policies.
 pub(super) fn add(chance: &mut Chance, policies: &[Policy], options: &mut Options) {
-    let (policy, period) = (pick(chance, policies), pick(chance, &[100, 500, 2_000]) * MS);
+    let policy = pick(chance, policies);
+    let period = pick(chance, &[100, 500, 2_000]) * MS;
     options.pressure = Some(Pressure { policy, period });
 }
 

@@ -8,6 +8,7 @@ use crate::options::Options;
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let is_taken = super::clears_all(&options.workload) || options.workload.workers > 0;
     if !is_taken && chance.chance(1, 8) {
-        (options.workload.workers, options.workload.stream) = (6, true);
+        options.workload.workers = 6;
+        options.workload.stream = true;
     }
 }

@@ -20,8 +20,12 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let_reshard(options);
     scripts::add(chance, options);
     pressure::add(chance, &pressure::VOLATILE, options);
-    let (workload, limits) = (&mut options.workload, &mut options.limits);
-    (workload.journals, workload.think) = (60, workload.think.min(60 * MS));
-    (limits.packed_bytes, limits.page_bytes) = (0, 16);
-    (limits.steps, limits.write_steps) = (6, 4);
+    let workload = &mut options.workload;
+    let limits = &mut options.limits;
+    workload.journals = 60;
+    workload.think = workload.think.min(60 * MS);
+    limits.packed_bytes = 0;
+    limits.page_bytes = 16;
+    limits.steps = 6;
+    limits.write_steps = 4;
 }

@@ -19,7 +19,8 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let all_heal = !phases.core_only && !phases.lost_nodes && !phases.broken_links;
     let few_peers = chance.chance(2, 3) && all_heal;
     options.older_node = chance.chance(1, 5) && may_fail && options.elastic.is_some();
-    (options.echoes, options.few_peers) = (echoes, few_peers);
+    options.echoes = echoes;
+    options.few_peers = few_peers;
 }
 
 /// Lowers some limits of one run of a node, and changes how it stores values and confirms reads.

@@ -203,7 +203,9 @@ impl Fleet {
     }
 
     fn gossip_turn(&mut self, at: usize) {
-        let (now, node, out) = (self.clocks(), &mut self.nodes[at], &mut self.gossip_out);
+        let now = self.clocks();
+        let node = &mut self.nodes[at];
+        let out = &mut self.gossip_out;
         out.clear();
         let mut turn = node.gossip.turn(now, out);
         node.inputs.retain(|input| {
@@ -222,7 +224,8 @@ impl Fleet {
     }
 
     fn engine_turn(&mut self, at: usize) {
-        let (now, node) = (self.clocks(), &mut self.nodes[at]);
+        let now = self.clocks();
+        let node = &mut self.nodes[at];
         let begun = node.longest_turn.map(|_| ThreadTime::now());
         let mut turn = node.engine.turn(now, &mut self.out);
         for input in std::mem::take(&mut node.inputs) {
@@ -245,7 +248,9 @@ impl Fleet {
 
     /// No node starts again, so the disk keeps nothing.
     fn carry_out(&mut self, at: usize) {
-        let (node, out, next) = (&mut self.nodes[at], &mut self.out, &mut self.next);
+        let node = &mut self.nodes[at];
+        let out = &mut self.out;
+        let next = &mut self.next;
         node.engine_due =
             out.wake_at.filter(|_| node.commands.is_empty()).map_or(0, |(at, _)| at.0);
         let due = self.now + self.link_delay;
@@ -274,7 +279,8 @@ fn offer(commands: &mut VecDeque<String>, turn: &mut Turn<'_>) {
     let mut read = 0;
     while let Some(text) = commands.front().filter(|_| read < READ_BYTES) {
         let words: Vec<&[u8]> = text.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         if turn.request(ClientId(0), &buffer.compose(&mut bytes, &words)) == Admission::Busy {
             return;
         }

@@ -123,12 +123,16 @@ fn measure(old: &[Vec<NodeId>], new: &[Vec<NodeId>], zones: u32, nodes: u32) -> 
         let repeats = (0..new.len()).any(|at| (0..at).any(|other| place(at) == place(other)));
         change.broken |= repeats || new.len() != FACTOR as usize;
     }
-    let (before, after) = (loads(old, nodes), loads(new, nodes));
-    let (mut must_come, mut must_go) = (0, 0);
+    let before = loads(old, nodes);
+    let after = loads(new, nodes);
+    let mut must_come = 0;
+    let mut must_go = 0;
     for id in 1..=nodes {
         let (replicas, among) = fair_share(old.len() as u32, zones, nodes, id);
-        let (low, high) = (replicas / among, replicas.div_ceil(among));
-        let (before, after) = (before[id as usize], after[id as usize]);
+        let low = replicas / among;
+        let high = replicas.div_ceil(among);
+        let before = before[id as usize];
+        let after = after[id as usize];
         must_come += low.saturating_sub(before);
         must_go += before.saturating_sub(high);
         change.unfair |= !(low..=high).contains(&after);

@@ -77,7 +77,8 @@ fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
 /// the longest turn of any node. Each node counts the best of its three tries, because the machine
 /// may disturb the others.
 fn change_ring(fleet: &mut Fleet) -> Option<(Time, Duration)> {
-    let (mut known, mut longest) = (0, vec![Duration::MAX; fleet.nodes.len()]);
+    let mut known = 0;
+    let mut longest = vec![Duration::MAX; fleet.nodes.len()];
     for seconds in 301..=303 {
         fleet.nodes.iter_mut().for_each(|node| node.longest_turn = Some(Duration::ZERO));
         fleet.command(NodeId(fleet.nodes.len() as u32), format!("RING SET grace-s {seconds}"));
@@ -98,7 +99,8 @@ fn kill_zone(fleet: &mut Fleet, placement: &Placement) -> Option<Time> {
         node.up = node.id.0 % ZONES != 1;
         node.replies.clear();
     }
-    let (mut keys, mut key) = (BTreeMap::new(), 0_u32);
+    let mut keys = BTreeMap::new();
+    let mut key = 0_u32;
     while keys.len() < placement.partitions() as usize {
         key += 1;
         keys.insert(placement.partitioning().partition_of(key.to_string().as_bytes()), key);

@@ -246,13 +246,15 @@ fn entries_of_sparse_reads(fleet: &mut Fleet) -> Result<u64, String> {
 
 /// Sends a request, and returns the time until its last reply.
 fn send(fleet: &mut Fleet, node: NodeId, request: &Request) -> Result<Time, String> {
-    let (Request { name, pause, commands }, at) = (request, node.0 as usize - 1);
+    let Request { name, pause, commands } = request;
+    let at = node.0 as usize - 1;
     fleet.run(*pause, |_| false);
     fleet.nodes[at].replies.clear();
     for command in commands {
         fleet.command(node, command.clone());
     }
-    let (begun, mut read) = (fleet.now, 0);
+    let begun = fleet.now;
+    let mut read = 0;
     for _ in commands {
         let has_reply = |all: &[Node]| all[at].replies.len() > read;
         if !has_reply(&fleet.nodes) {

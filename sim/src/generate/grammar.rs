@@ -86,7 +86,8 @@ pub(super) enum Repeat {
 impl Grammar {
     /// Panics at a mistake, since the text is a part of the program.
     fn parse(text: &'static str) -> Self {
-        let (mut grammar, mut rest) = (Self::default(), text);
+        let mut grammar = Self::default();
+        let mut rest = text;
         while !rest.is_empty() {
             let ends = |at: &usize| !rest[*at..].starts_with(' ');
             let end = rest.match_indices('\n').map(|(at, _)| at + 1).find(ends);
@@ -119,7 +120,8 @@ impl Grammar {
         let Some(spec) = command::every().find(|spec| spec.name == name) else {
             panic!("the command table has no row {name}");
         };
-        let (weight, arguments) = (weight.parse().expect("a weight"), Reader(body).sequence());
+        let weight = weight.parse().expect("a weight");
+        let arguments = Reader(body).sequence();
         self.rows.insert(name, Row { spec, sender, weight, arguments });
     }
 }

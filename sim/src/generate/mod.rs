@@ -87,7 +87,8 @@ impl Generator {
             };
             rows[class].extend(std::iter::repeat_n(row, row.weight));
         }
-        let (many, bodies) = (pick(chance, &[3, 12, 40, 160]), vec![&BODIES[0]]);
+        let many = pick(chance, &[3, 12, 40, 160]);
+        let bodies = vec![&BODIES[0]];
         Self {
             types,
             rows,
@@ -373,7 +374,8 @@ mod tests {
             let command = Words::new(&generator, chance, 0).command(row);
             assert_eq!(spec_of(&command).map(|spec| spec.name), Some(row.spec.name), "{command:?}");
             let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             let args = buffer.compose(&mut bytes, &words);
             let keys: Vec<_> = row.spec.keys_in(&args).map(|(at, _)| at).collect();
             let is_key = |at: &usize| matches!(words[*at], [b'{', _, b'}', _, b'0'..=b'9']);

@@ -64,7 +64,8 @@ pub fn unwrap(args: &[Bytes]) -> Option<Vec<&[Bytes]>> {
 pub(crate) fn parse(args: &[Bytes]) -> Option<(&'static Body, Vec<&[Bytes]>)> {
     let [script, keys, _key, rest @ ..] = args else { return None };
     let number = |word: &Bytes| str::from_utf8(word).ok()?.parse::<usize>().ok();
-    let (mut rest, mut calls) = (rest, Vec::new());
+    let mut rest = rest;
+    let mut calls = Vec::new();
     let body = match str::from_utf8(script).ok().filter(|_| keys == b"1")? {
         LIBRARY => Body::of_function(Shebang::MayWrite, number(rest.split_off_first()?)?),
         READER => Body::of_function(Shebang::NoWrites, number(rest.split_off_first()?)?),

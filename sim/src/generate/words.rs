@@ -196,7 +196,8 @@ impl<'a> Words<'a> {
 
     /// A word that the grammar names, but has no rule for.
     fn word(&mut self, name: &str, group: &str) -> Bytes {
-        let (chance, heard) = (&mut *self.chance, &self.generator.heard);
+        let chance = &mut *self.chance;
+        let heard = &self.generator.heard;
         match name {
             "key" => self.key(group),
             "list" | "set" | "zset" | "names" => self.key(name),

@@ -210,7 +210,8 @@ mod tests {
     #[test]
     fn draws_of_one_entity_shift_no_other() {
         let streams = || Streams::keyed(Seed::from_number(7));
-        let (mut busy, mut idle) = (streams(), streams());
+        let mut busy = streams();
+        let mut idle = streams();
         let first = busy.of(Concern::Link(0, 1)).bits();
         let act = busy.next_act(Actor::Client(0));
         for concern in [Concern::Link(1, 0), Concern::Syncs(0), Concern::Flaps(7), Concern::Modes] {

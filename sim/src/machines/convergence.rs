@@ -28,8 +28,8 @@ impl Machines {
         let is_broken = |node: NodeId| self.nodes[node.0 as usize - 1].abandoned;
         let first = self.core_target(id).find_map(|node| self.eventual_view(node, id));
         for node in self.core() {
-            let (view, in_target) =
-                (self.eventual_view(node, id), self.core_target(id).any(|it| it == node));
+            let view = self.eventual_view(node, id);
+            let in_target = self.core_target(id).any(|it| it == node);
             let (checker, what) = match view.zip(first.as_ref()) {
                 None if in_target => (LIVENESS, "has no replica"),
                 Some(_) if !in_target && !row.target.iter().copied().any(is_broken) => {
@@ -77,7 +77,8 @@ impl Machines {
     ) -> Option<String> {
         let thread = self.engine_of(partition);
         let view = |node: usize| self.nodes[node].threads[thread].engine.as_ref()?.view(partition);
-        let (name, row) = (partition.0, self.rings.newest().row(partition));
+        let name = partition.0;
+        let row = self.rings.newest().row(partition);
         let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
         if !self.partitioning().has(partition) && row.is_new() && row.target.iter().any(broken) {
             // A new partition needs all its nodes.
@@ -114,7 +115,9 @@ impl Machines {
                 return Some(format!("partition {name}: node {} still frees memory", replica.0));
             }
             if own.applied != best.applied {
-                let (node, own, best) = (replica.0, own.applied.0, best.applied.0);
+                let node = replica.0;
+                let own = own.applied.0;
+                let best = best.applied.0;
                 return Some(format!("partition {name}: node {node} applied {own} of {best}"));
             }
             if own.digest != best.digest {
@@ -154,7 +157,8 @@ impl Machines {
         }
         let voters = checkers.cluster().partition(partition)?.voters;
         let replica = |node: usize| {
-            let (id, view) = (NodeId(node as u32 + 1), self.view(node, partition)?);
+            let id = NodeId(node as u32 + 1);
+            let view = self.view(node, partition)?;
             voters.has(id).then(|| (id, view.store()))
         };
         let replicas: Vec<_> = self.core().filter_map(replica).collect();

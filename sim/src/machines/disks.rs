@@ -92,11 +92,12 @@ impl Context<'_> {
             let place = &mut self.machines.nodes[node].threads[thread];
             let work = match op {
                 DiskOp::Write { file, offset, .. } => {
-                    let (file, offset) = (*file, *offset);
+                    let file = *file;
+                    let offset = *offset;
                     self.hash.bytes(tag::WRITE, (file_number(file), offset as u32), bytes);
                     place.worker.padding.note_write(file, offset + bytes.len() as u64);
-                    let (bytes, known_synced) =
-                        (self.machines.pool.copy(bytes), place.disk.known_synced(file));
+                    let bytes = self.machines.pool.copy(bytes);
+                    let known_synced = place.disk.known_synced(file);
                     Work::Write { file, offset, bytes, known_synced }
                 }
                 DiskOp::Sync { file, token } => {
@@ -229,7 +230,8 @@ impl Context<'_> {
         took = (took * machine.disk_faults.slowness).max(machine.disk_faults.shortest_sync);
         let at = (self.machines.now + took).max(machine.disk_faults.stalled_until);
         let fails = mem::take(&mut machine.disk_faults.fail_sync);
-        let (node, thread) = (node as u8, thread as u8);
+        let node = node as u8;
+        let thread = thread as u8;
         if fails {
             worker.state = State::Failed;
             self.machines.queue.push(at, SimEvent::DiskError { node, thread, boot });
@@ -260,7 +262,8 @@ impl Context<'_> {
             // The disk stalled while the sync was under way.
             let at = machine.disk_faults.stalled_until;
             machine.threads[thread].worker.slow_until = at;
-            let (node, thread) = (node as u8, thread as u8);
+            let node = node as u8;
+            let thread = thread as u8;
             self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
             return;
         }
@@ -295,7 +298,8 @@ impl Context<'_> {
 
     /// Checks what the disks of a node would hold after a power cut now. Changes nothing.
     pub(crate) fn check_power_cut(&mut self, node: usize) {
-        let (at, name) = (Moment(self.machines.now), NodeId(node as u32 + 1));
+        let at = Moment(self.machines.now);
+        let name = NodeId(node as u32 + 1);
         for thread in 0..self.options.engines as usize {
             let mut disk = self.machines.nodes[node].threads[thread].disk.clone();
             disk.power_cut(
@@ -320,7 +324,8 @@ impl Context<'_> {
         for (thread, place) in machine.threads.iter().enumerate() {
             for queue in &place.worker.queues {
                 let State::Syncing(token, ..) = queue.state else { continue };
-                let (node, thread) = (node as u8, thread as u8);
+                let node = node as u8;
+                let thread = thread as u8;
                 self.machines
                     .queue
                     .push(at, SimEvent::Synced { node, thread, boot: machine.boot, token });
@@ -343,7 +348,9 @@ impl Machines {
             // A short write: part of the bytes is written, then an error is returned.
             bytes.truncate(bytes.len() / 2);
             place.worker.queues[queue].state = State::Failed;
-            let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
+            let node = node as u8;
+            let thread = thread as u8;
+            let boot = machine.boot;
             self.queue.push(self.now + SOONEST, SimEvent::DiskError { node, thread, boot });
         }
         place.worker.queues[queue].unwritten += bytes.len() as Time;

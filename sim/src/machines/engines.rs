@@ -40,7 +40,8 @@ impl Context<'_> {
         let mut logs =
             Regrouping::new(&self.machines.engine_config(node, 0, self.options), engines);
         logs.plant(flaws::planted());
-        let (machine, pool) = (&mut self.machines.nodes[node], &mut self.machines.pool);
+        let machine = &mut self.machines.nodes[node];
+        let pool = &mut self.machines.pool;
         assert!(!machine.up, "a running node holds the lock of its directory");
         let mut new = vec![Disk::without_history(); engines.into()];
         if machine.threads.iter().all(|thread| thread.disk.listing().is_empty()) {

@@ -37,7 +37,8 @@ struct Sources<'a> {
 impl Context<'_> {
     /// Exports the files of some nodes, one bit each, and passes the result to the checkers.
     pub(crate) fn export(&mut self, chosen: u8, ago: Option<Time>) {
-        let (now, all) = (self.machines.now, 0..self.machines.nodes.len());
+        let now = self.machines.now;
+        let all = 0..self.machines.nodes.len();
         let given = all.clone().filter(|node| chosen >> node & 1 == 1);
         let nodes: Vec<_> = given.clone().map(|node| self.copy_files(node)).collect();
         let surveys: Vec<_> = nodes.iter().map(|engines| survey(engines)).collect();
@@ -141,7 +142,8 @@ impl Sources<'_> {
         let mut built: BTreeMap<PartitionId, Keys> = BTreeMap::new();
         let engines = self.nodes.iter().enumerate();
         for (at, source) in engines.flat_map(|(at, own)| own.iter().map(move |it| (at, it))) {
-            let (config, copies) = (&source.config, &self.surveys[at].1.copies);
+            let config = &source.config;
+            let copies = &self.surveys[at].1.copies;
             let ids = choices.clone().filter(|it| it.sources.contains(&at)).map(|it| it.partition);
             let ids = ids.filter(|id| id.engine(config.engines) == config.engine);
             if ids.clone().next().is_none() {

@@ -55,7 +55,9 @@ impl Context<'_> {
             .insert(Cluster::new(config, Seed::from_number(number)))
             .plant(flaws::planted());
         gossip.incarnation = incarnation;
-        (gossip.wake, gossip.armed, gossip.leaving) = (None, NEVER, false);
+        gossip.wake = None;
+        gossip.armed = NEVER;
+        gossip.leaving = false;
         self.checkers.gossip_started(NodeId(node as u32 + 1));
         self.machines.wake_gossip(node);
     }

@@ -92,8 +92,10 @@ impl Machines {
 
     /// Delivers an old message on the present connection, to the present process.
     pub(crate) fn deliver_again(&mut self, at: Time, message: Message) {
-        let (from, to) = (usize::from(message.from), usize::from(message.to));
-        let (boot, epoch) = (self.nodes[to].boot, self.epochs[from * self.nodes.len() + to]);
+        let from = usize::from(message.from);
+        let to = usize::from(message.to);
+        let boot = self.nodes[to].boot;
+        let epoch = self.epochs[from * self.nodes.len() + to];
         // Drivers pass no bytes to a later run. The founding of a partition relies on that.
         let is_blank = |frame| kind_of_frame(frame) == "Blank";
         let is_for_other_engines = message.boot < self.nodes[to].first_boot;
@@ -228,7 +230,8 @@ impl Machines {
 impl Context<'_> {
     /// Gives a message to the network, which decides its fate.
     pub(crate) fn transmit(&mut self, mut message: Message) {
-        let (from, to) = (usize::from(message.from), usize::from(message.to));
+        let from = usize::from(message.from);
+        let to = usize::from(message.to);
         let length = message.bytes.len();
         let leaves = self.machines.now.max(self.machines.leaves_at);
         if !self.machines.address_book.connects(from, to) {
@@ -276,8 +279,9 @@ impl Context<'_> {
     /// A message arrives.
     pub(crate) fn deliver(&mut self, slot: u32) {
         let message = self.machines.arrived(slot);
-        let (from, to, thread) =
-            (message.from as usize, message.to as usize, message.thread as usize);
+        let from = message.from as usize;
+        let to = message.to as usize;
+        let thread = message.thread as usize;
         let epoch = self.machines.epochs[from * self.machines.nodes.len() + to];
         let machine = &mut self.machines.nodes[to];
         if !machine.up || machine.boot != message.boot || epoch != message.epoch {
@@ -300,7 +304,10 @@ impl Context<'_> {
         if later > 0 {
             tail.extend_from_slice(&bytes[first as usize..]);
             bytes.truncate(first as usize);
-            let (from, to, thread, boot) = (message.from, message.to, message.thread, machine.boot);
+            let from = message.from;
+            let to = message.to;
+            let thread = message.thread;
+            let boot = machine.boot;
             self.machines
                 .queue
                 .push(self.machines.now + later, SimEvent::Tail { from, to, thread, boot, epoch });

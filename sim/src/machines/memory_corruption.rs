@@ -33,7 +33,8 @@ impl CorruptedKey {
     fn is_in(&self, view: &ReplicaView<'_>) -> bool {
         let Some(text) = text_of(view, &self.name) else { return false };
         let wrong = Text::from(&self.wrong[..]);
-        let (at, end) = (self.differs_at, self.differs_at + 1);
+        let at = self.differs_at;
+        let end = self.differs_at + 1;
         text.range(at, end).eq(wrong.range(at, end)) && text == wrong
     }
 }

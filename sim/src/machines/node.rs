@@ -292,7 +292,8 @@ impl Thread {
 
     /// Cancels the wake-up.
     pub(crate) fn disarm(&mut self) {
-        (self.armed, self.armed_for) = (NEVER, None);
+        self.armed = NEVER;
+        self.armed_for = None;
     }
 
     /// Drops the bytes in flight on a broken connection.

@@ -19,7 +19,9 @@ impl Machines {
         let outcomes = work.secrets.iter().map(outcome).collect();
         machine.threads[thread].secrets.push_back((work.number, outcomes));
         let at = self.now + LEAST + self.streams.of(Concern::Work(node)).up_to(SPREAD);
-        let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
+        let node = node as u8;
+        let thread = thread as u8;
+        let boot = machine.boot;
         self.queue.push(at, SimEvent::Secrets { node, thread, boot });
     }
 

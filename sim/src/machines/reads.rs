@@ -34,13 +34,15 @@ impl Context<'_> {
     pub(crate) fn carry_out_extra(&mut self, node: usize, thread: usize) {
         let Some(engine) = &self.machines.nodes[node].threads[thread].engine else { return };
         let extra = engine.extra_outputs();
-        let (read, events) = (extra.read, extra.events.clone());
+        let read = extra.read;
+        let events = extra.events.clone();
         for event in &events {
             self.note_feed(node, thread, event);
         }
         let Some(read) = read else { return };
         self.hash.number(tag::READ, read.offset);
-        let (machine, settings) = (&mut self.machines.nodes[node], &self.options.disk);
+        let machine = &mut self.machines.nodes[node];
+        let settings = &self.options.disk;
         machine.threads[thread].reader.open = Some(read);
         let took = settings.latency / 4 + read.length as u64 * MS / settings.bytes;
         let at = self.machines.now + took * machine.disk_faults.slowness;
@@ -52,7 +54,8 @@ impl Context<'_> {
     pub(crate) fn end_read(&mut self, node: usize, thread: usize, boot: u32) {
         let may_fail = self.machines.faulty && self.options.disk.hiccup_rate() > 0;
         let machine = &mut self.machines.nodes[node];
-        let (is_current, place) = (machine.boot == boot, &mut machine.threads[thread]);
+        let is_current = machine.boot == boot;
+        let place = &mut machine.threads[thread];
         let Some(read) = place.reader.open.take_if(|_| is_current) else { return };
         let mut bytes = place.disk.read_part(read.file, read.offset as usize, read.length);
         let chance = self.machines.streams.of(Concern::Damage(node));
@@ -68,17 +71,20 @@ impl Context<'_> {
     }
 
     fn note_feed(&mut self, node: usize, thread: usize, event: &ExtraEvent) {
-        let (place, name) = (&self.machines.nodes[node].threads[thread], node + 1);
+        let place = &self.machines.nodes[node].threads[thread];
+        let name = node + 1;
         match *event {
             ExtraEvent::LogSending { partition, to, .. } => {
                 Rare::FedFromLogFiles.count();
-                let (id, to) = (partition.0, to.0);
+                let id = partition.0;
+                let to = to.0;
                 tell!(self, Party::node(node), Kind::Engine, "p{id} sends its log files to n{to}");
             }
             ExtraEvent::FeedLacksDisk { partition, to, .. } => {
                 let room = place.engine.as_ref().and_then(driftless_core::Engine::room);
                 let is_limited = room.is_some() || self.options.limits.volume_bytes < u64::MAX;
-                let (id, to) = (partition.0, to.0);
+                let id = partition.0;
+                let to = to.0;
                 tell!(self, Party::node(node), Kind::Engine, "p{id} lacks disk for n{to}");
                 if !is_limited {
                     let what = format!("node {name} lacks disk for a follower, but has no limit");

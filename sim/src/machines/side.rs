@@ -19,7 +19,8 @@ pub(crate) struct Side<'m> {
 impl Machines {
     /// The side of a running node, if it has had a clear one since some time.
     pub(crate) fn side(&self, node: usize, since: Time) -> Option<Side<'_>> {
-        let (nodes, network) = (self.heard_by(node), &self.network);
+        let nodes = self.heard_by(node);
+        let network = &self.network;
         let is_linked = |a, b| self.carries(a, b) && self.carries(b, a);
         let gossips = |a, b| self.carries(a, b) && !network.without_datagrams.has(a, b);
         let is_hub = |&hub: &usize| nodes.iter().all(|&it| gossips(hub, it) && gossips(it, hub));
@@ -49,7 +50,8 @@ impl Machines {
 
     /// A node, and all from which some path leads to it.
     fn heard_by(&self, node: usize) -> Vec<usize> {
-        let (mut nodes, mut done) = (vec![node], 0);
+        let mut nodes = vec![node];
+        let mut done = 0;
         while let Some(&to) = nodes.get(done) {
             for from in 0..self.nodes.len() {
                 if self.carries(from, to) && !nodes.contains(&from) {

@@ -18,7 +18,9 @@ impl Context<'_> {
         if self.trace.enabled() {
             let nodes: Vec<u32> = target.iter().map(|node| node.0).collect();
             let text = format!("p{} belongs on {nodes:?}", id.0);
-            let (at, party, partition) = (self.machines.now, Party::Cluster, Some(id));
+            let at = self.machines.now;
+            let party = Party::Cluster;
+            let partition = Some(id);
             self.trace.add(Record { at, party, kind: Kind::Ring, partition, peer: None, text });
         }
     }
@@ -73,7 +75,8 @@ impl Context<'_> {
 impl Machines {
     /// The lasting effects of faults on a node, and on the links that lead away from it.
     pub(crate) fn conditions(&self, node: usize, options: &Options) -> Vec<String> {
-        let (machine, network) = (&self.nodes[node], &self.network);
+        let machine = &self.nodes[node];
+        let network = &self.network;
         let link = |(links, what): (Links, &str)| {
             let ends = (0..self.nodes.len()).filter(|&to| links.has(node, to));
             let ends: Vec<_> = ends.map(|to| format!("n{}", to + 1)).collect();

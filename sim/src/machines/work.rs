@@ -22,7 +22,9 @@ impl Context<'_> {
         let chance = self.machines.streams.of(Concern::Work(node));
         let slow = if chance.chance(1, SLOW) && may_be_slow { 250 } else { 1 };
         let at = self.machines.now + chance.up_to(self.options.work_takes) * slow;
-        let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
+        let node = node as u8;
+        let thread = thread as u8;
+        let boot = machine.boot;
         for _ in 0..events {
             self.machines.queue.push(at, SimEvent::Worked { node, thread, boot });
         }

@@ -85,7 +85,8 @@ impl Aim {
         let Some(aimed) = aimed.filter(|it| it.spared_until <= now) else { return false };
         let hits = chance.chance(3, 4 * 3_u64.pow(aimed.hits));
         if hits {
-            (aimed.hits, aimed.spared_until) = (aimed.hits + 1, now + SAME_OPENING);
+            aimed.hits += 1;
+            aimed.spared_until = now + SAME_OPENING;
         }
         hits
     }
@@ -102,7 +103,8 @@ impl Nemesis {
     pub(crate) fn watch_engine(&mut self, node: usize, thread: usize, context: &mut Context<'_>) {
         let engine = context.machines.nodes[node].threads[thread].engine.as_ref();
         let Some(engine) = engine.filter(|_| self.watches(context)) else { return };
-        let (ring, mut openings) = (context.machines.rings.newest(), Vec::new());
+        let ring = context.machines.rings.newest();
+        let mut openings = Vec::new();
         let read = |sign| match sign {
             Sign::Engine(holds) => holds(engine, ring).into(),
             Sign::Count(count) => count(engine),
@@ -124,7 +126,8 @@ impl Nemesis {
         if !self.watches(context) {
             return;
         }
-        let (machines, partition) = (&*context.machines, partition_of(event));
+        let machines = &*context.machines;
+        let partition = partition_of(event);
         let peer = match event {
             Event::SnapshotSending { to, .. } => to.0 as usize - 1,
             _ => machines.leader(partition).unwrap_or(node),
@@ -166,7 +169,9 @@ impl Nemesis {
     }
 
     fn opened(&mut self, opening: Opening, context: &mut Context<'_>) {
-        let (now, options, window) = (context.machines.now, context.options, opening.window);
+        let now = context.machines.now;
+        let options = context.options;
+        let window = opening.window;
         if now < context.machines.quiet_until {
             return;
         }
@@ -201,7 +206,8 @@ fn aimed_blow(window: usize, options: &Options, chance: &mut Chance) -> Option<(
 
 /// A blow of a triggered fault, as often as the setting `trigger` says.
 fn triggered_blow(window: usize, options: &Options, chance: &mut Chance) -> Option<(Fault, Blow)> {
-    let (sign, blows) = (WINDOWS[window].sign, WINDOWS[window].blows);
+    let sign = WINDOWS[window].sign;
+    let blows = WINDOWS[window].blows;
     // Appends are far more frequent than events.
     let whole = if matches!(sign, Sign::Append) { 2_000 } else { 100 };
     let is_due = !blows.is_empty() && chance.chance(options.faults.trigger, whole);

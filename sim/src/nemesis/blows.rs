@@ -26,7 +26,8 @@ impl Draw<'_> {
         let context = self.target.context();
         context.counts.faults += 1;
         context.counts.coverage.hits_mut(window).faults += 1;
-        let (nodes, other) = (context.machines.nodes.len(), context.machines.any_node());
+        let nodes = context.machines.nodes.len();
+        let other = context.machines.any_node();
         let coordinator = context.machines.leader(PartitionId::RING).unwrap_or(other);
         let timeout = context.options.timing.election_timeout.0;
         let step = context.options.clocks.step_ms.cast_signed();

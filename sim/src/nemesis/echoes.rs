@@ -60,7 +60,8 @@ impl Echoes {
 
     /// May keep a copy of a message that is being sent.
     pub(crate) fn keep_echo(&mut self, message: &Message, context: &mut Context<'_>) {
-        let (from, to) = (usize::from(message.from), usize::from(message.to));
+        let from = usize::from(message.from);
+        let to = usize::from(message.to);
         if self
             .copying
             .iter()
@@ -71,7 +72,8 @@ impl Echoes {
         if !context.options.echoes {
             return;
         }
-        let (root, all) = (Seed::from_number(context.options.seed), &mut self.kept);
+        let root = Seed::from_number(context.options.seed);
+        let all = &mut self.kept;
         for node in all.len()..context.machines.nodes.len() {
             all.push((Chance::new(root, stream::ECHOES + node as u64), Vec::new()));
         }

@@ -54,7 +54,8 @@ impl Draw<'_> {
         }
         let first = self.target.chances().triggers.index(others.len());
         others.rotate_left(first);
-        let (voter, late) = (others[0], &others[1..lacks]);
+        let voter = others[0];
+        let late = &others[1..lacks];
 
         let nodes = self.target.machines().nodes.len();
         let timeout = self.target.options().timing.election_timeout.0;
@@ -62,7 +63,8 @@ impl Draw<'_> {
         let parted = voted + 2 * timeout + self.target.chances().triggers.up_to(timeout) + 200 * MS;
         let asked = parted + timeout + self.target.chances().triggers.up_to(timeout);
         let end = asked + 2 * timeout;
-        let (mut cut, mut held) = (Links::of(candidate, nodes), Links::NONE);
+        let mut cut = Links::of(candidate, nodes);
+        let mut held = Links::NONE;
         for &late in late {
             held.add(Links::one(candidate, late));
         }

@@ -49,11 +49,14 @@ impl LateMessages {
 
     /// Takes frames out of a message that is being sent, and delivers those that it makes harmful.
     pub(crate) fn keep_late(&mut self, message: &mut Message, context: &mut Context<'_>) {
-        let (from, to, thread) = (message.from, message.to, message.thread);
+        let from = message.from;
+        let to = message.to;
+        let thread = message.thread;
         if self.links.is_empty() {
             return;
         }
-        let (is_late, mut rest) = (self.links.has(from.into(), to.into()), Vec::new());
+        let is_late = self.links.has(from.into(), to.into());
+        let mut rest = Vec::new();
         let link = Concern::Link(from.into(), to.into());
         for frame in frames(&message.bytes) {
             let (late, goes_on) = match kind_of_frame(frame).as_str() {

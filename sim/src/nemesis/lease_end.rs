@@ -61,7 +61,8 @@ impl Draw<'_> {
     fn replace_forgotten(&mut self, leader: usize, key: u8) {
         let nodes = self.target.machines().nodes.len();
         let timing = &self.target.options().timing;
-        let (timeout, lease) = (timing.election_timeout.0, timing.lease.0);
+        let timeout = timing.election_timeout.0;
+        let lease = timing.lease.0;
         let alone = timeout / 10;
         let over = alone + lease + lease / 4;
         self.emit(Action::Quiet(over));
@@ -91,9 +92,12 @@ impl Draw<'_> {
     fn hold_acknowledgements(&mut self, leader: usize, key: u8) {
         let nodes = self.target.machines().nodes.len();
         let timing = &self.target.options().timing;
-        let (timeout, lease) = (timing.election_timeout.0, timing.lease.0);
-        let (begin, late) = (timeout / 20, timeout * 17 / 20);
-        let (mut to, mut from) = (Links::NONE, Links::NONE);
+        let timeout = timing.election_timeout.0;
+        let lease = timing.lease.0;
+        let begin = timeout / 20;
+        let late = timeout * 17 / 20;
+        let mut to = Links::NONE;
+        let mut from = Links::NONE;
         for other in (0..nodes).filter(|&other| other != leader) {
             to.add(Links::one(other, leader));
             from.add(Links::one(leader, other));
@@ -149,8 +153,9 @@ impl Draw<'_> {
         how: LinkFault,
     ) {
         let timing = &self.target.options().timing;
-        let (timeout, lease, key) =
-            (timing.election_timeout.0, timing.lease.0, self.contended_key(partition));
+        let timeout = timing.election_timeout.0;
+        let lease = timing.lease.0;
+        let key = self.contended_key(partition);
         self.emit(Action::Quiet(lease));
         self.emit(Action::Links(
             Links::of(leader, self.target.machines().nodes.len()),

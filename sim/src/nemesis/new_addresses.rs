@@ -16,7 +16,8 @@ impl Draw<'_> {
         if !chance.chance(1, 4) || options.is_calm() || options.has_slow_links() {
             return;
         }
-        let (most, nodes) = (options.phases.faults, options.nodes);
+        let most = options.phases.faults;
+        let nodes = options.nodes;
         for node in 0..nodes {
             for pause in [0, chance.up_to(most), chance.up_to(most)] {
                 if chance.chance(3, 4) {

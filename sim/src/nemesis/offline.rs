@@ -16,7 +16,8 @@ impl Draw<'_> {
     pub(crate) fn schedule_offline_work(&mut self) {
         let chance = &mut chance_now(&self.target.context());
         let options = self.target.options();
-        let (most, nodes) = (options.phases.faults, options.nodes);
+        let most = options.phases.faults;
+        let nodes = options.nodes;
         if options.may(Fault::PowerCutAll) && chance.chance(1, 4) {
             for _ in 0..chance.between(1, 2) {
                 let change =
@@ -47,7 +48,8 @@ impl Nemesis {
         if !self.draws || !matches!(event, Event::RingChanged { .. }) {
             return;
         }
-        let (chance, nodes) = (&mut chance_now(context), context.options.nodes);
+        let chance = &mut chance_now(context);
+        let nodes = context.options.nodes;
         if chance.chance(1, 16 * nodes as u64) {
             let export = Action::Export(some_nodes(nodes, chance), None);
             self.schedule(chance.up_to(20 * MS), FaultStep::Aside(export), context);

@@ -40,13 +40,15 @@ impl Draw<'_> {
     /// In some seeds, slows moves down, or raises the ack level of keyspace 0.
     fn schedule_settings(&mut self) {
         let options = self.target.options();
-        let (most, nodes) = (options.phases.faults / 2, options.founders() as u64);
+        let most = options.phases.faults / 2;
+        let nodes = options.founders() as u64;
         let mut chance = Chance::new(Seed::from_number(options.seed), stream::RING_SETTINGS);
         let slows = chance.chance(1, 6).then_some(["move-mb", "1"]);
         let raises = (options.workload.ack == Ack::All).then_some(["ack.0", "all"]);
         for [name, value] in slows.into_iter().chain(raises) {
             let words = ["RING", "SET", name, value].map(String::from).into();
-            let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
+            let client = "operator".into();
+            let node = chance.up_to(nodes - 1) as usize;
             self.later(chance.up_to(most), FaultStep::Aside(Action::Send { client, node, words }));
         }
     }
@@ -54,12 +56,14 @@ impl Draw<'_> {
     /// In a quarter of the seeds, changes the number of virtual nodes once or twice.
     fn schedule_virtual_nodes(&mut self) {
         let options = self.target.options();
-        let (most, nodes) = (options.phases.faults, options.nodes as u64);
+        let most = options.phases.faults;
+        let nodes = options.nodes as u64;
         let mut chance = Chance::new(Seed::from_number(options.seed), stream::VIRTUAL_NODES);
         for _ in 0..chance.up_to(7).saturating_sub(5) {
             let count = (1_u32 << chance.up_to(10)).to_string();
             let words = ["RING", "SET", "virtual-nodes", &count].map(String::from).into();
-            let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
+            let client = "operator".into();
+            let node = chance.up_to(nodes - 1) as usize;
             self.later(chance.up_to(most), FaultStep::Aside(Action::Send { client, node, words }));
         }
     }
@@ -68,11 +72,13 @@ impl Draw<'_> {
     /// is short, because the other workloads need their writes.
     fn schedule_migrations(&mut self) {
         let options = self.target.options();
-        let (most, nodes) = (options.phases.faults, options.nodes as u64);
+        let most = options.phases.faults;
+        let nodes = options.nodes as u64;
         let mut chance = Chance::new(Seed::from_number(options.seed), stream::MIGRATIONS);
         for _ in 0..chance.up_to(8).saturating_sub(5) {
             let marker = if chance.chance(1, 2) { "open" } else { "read-only" };
-            let (begins, node) = (chance.up_to(most), chance.up_to(nodes - 1) as usize);
+            let begins = chance.up_to(most);
+            let node = chance.up_to(nodes - 1) as usize;
             for (pause, value) in [(begins, marker), (begins + chance.up_to(most / 8), "none")] {
                 let words = ["RING", "SET", "migration", value].map(String::from).into();
                 let action = Action::Send { client: MIGRATOR.into(), node, words };
@@ -87,12 +93,14 @@ impl Draw<'_> {
         const LISTS: [&str; 5] =
             ["c,p,s1", "default,m,n,u,w", "c,c1,l,p,p1,s2", "c,l,n,p,u,w", "none"];
         let options = self.target.options();
-        let (most, nodes) = (options.phases.faults, options.nodes as u64);
+        let most = options.phases.faults;
+        let nodes = options.nodes as u64;
         let mut chance = Chance::new(Seed::from_number(options.seed), stream::COLOCATION);
         for _ in 0..chance.up_to(5).saturating_sub(2) {
             let list = LISTS[chance.up_to(LISTS.len() as u64 - 1) as usize];
             let words = ["RING", "SET", "colocate", list].map(String::from).into();
-            let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
+            let client = "operator".into();
+            let node = chance.up_to(nodes - 1) as usize;
             self.later(
                 1 + chance.up_to(most),
                 FaultStep::Emit(Action::Send { client, node, words }),
@@ -107,7 +115,8 @@ impl Draw<'_> {
         self.later(pause, FaultStep::Emit(Action::Upgrade));
         for node in 0..self.target.machines().nodes.len() {
             pause += self.target.chances().operator.up_to(most / 8);
-            let (client, words) = ("upgrader".into(), vec!["RING".into(), "UPGRADE".into()]);
+            let client = "upgrader".into();
+            let words = vec!["RING".into(), "UPGRADE".into()];
             self.later(pause, FaultStep::Emit(Action::Send { client, node, words }));
         }
     }
@@ -116,9 +125,11 @@ impl Draw<'_> {
     pub(super) fn operate(&mut self) {
         let Context { options, machines, .. } = self.target.context();
         let elastic = options.elastic.as_ref().expect("only such clusters have an operator");
-        let (chance, nodes) = (&mut machines.chances.operator, machines.nodes.len() as u64);
+        let chance = &mut machines.chances.operator;
+        let nodes = machines.nodes.len() as u64;
         let pause = 1 + chance.up_to(2 * elastic.gap);
-        let (at, node) = (chance.up_to(nodes - 1) as usize, chance.between(1, nodes));
+        let at = chance.up_to(nodes - 1) as usize;
+        let node = chance.between(1, nodes);
         let ring = machines.rings.newest();
         let mut members = ring.members().iter();
         let drained = members.rfind(|(_, state)| *state == State::Draining);

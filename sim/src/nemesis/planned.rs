@@ -19,7 +19,8 @@ impl Draw<'_> {
         if !self.target.nemesis().draws {
             return;
         }
-        let (now, quiet_until) = (self.target.machines().now, self.target.machines().quiet_until);
+        let now = self.target.machines().now;
+        let quiet_until = self.target.machines().quiet_until;
         if now < quiet_until {
             self.target.context().machines.queue.push(quiet_until, SimEvent::Fault);
             return;
@@ -119,7 +120,8 @@ impl Draw<'_> {
         }
         let other =
             (node + 1 + self.target.chances().plan.up_to(nodes as u64 - 2) as usize) % nodes;
-        let (one, all) = (Links::one(node, other), Links::of(node, nodes));
+        let one = Links::one(node, other);
+        let all = Links::of(node, nodes);
         let is_wide = self.target.chances().plan.chance(1, 2);
         let (links, fault) = match fault {
             Fault::PartitionHalves => {
@@ -217,10 +219,12 @@ impl Draw<'_> {
 
     fn inject_clock_fault(&mut self, fault: Fault, node: usize, span: Time) {
         let Context { options, machines, .. } = self.target.context();
-        let (settings, chance) = (&options.clocks, &mut machines.chances.plan);
+        let settings = &options.clocks;
+        let chance = &mut machines.chances.plan;
         let mut within = |most: u64| chance.up_to(most * 2) as i64 - most as i64;
         let step = within(settings.step_ms).abs();
-        let (off, ppm) = (within(settings.offset_ms), within(settings.fault_ppm));
+        let off = within(settings.offset_ms);
+        let ppm = within(settings.fault_ppm);
         match fault {
             Fault::ClockForward => self.hit(node, NodeFault::SetClock(step)),
             Fault::ClockBack => self.hit(node, NodeFault::SetClock(-step)),
@@ -352,10 +356,8 @@ impl Draw<'_> {
     }
 
     pub(super) fn any_partition(&mut self) -> PartitionId {
-        let (first, end) = (
-            self.target.machines().partitioning().first(),
-            self.target.machines().partitioning().end(),
-        );
+        let first = self.target.machines().partitioning().first();
+        let end = self.target.machines().partitioning().end();
         PartitionId(self.target.chances().plan.between(first.0.into(), u64::from(end.0 - 1)) as u32)
     }
 

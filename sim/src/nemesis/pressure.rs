@@ -70,7 +70,8 @@ impl Nemesis {
         let period = (machines.now / pressure.period) << 8 | node as u64;
         let chance = &mut Chance::new(Seed::from_number(options.seed), stream::LIMITS + period);
         let mut pick = |from: &[u64]| from[chance.index(from.len())];
-        let (memory, disk) = (pick(&MEMORY), pick(&DISK));
+        let memory = pick(&MEMORY);
+        let disk = pick(&DISK);
         // A refusal holds up the clients of all nodes, and an eviction holds up none.
         let rarely = if policy == Policy::NoEviction { 2 * machines.nodes.len() as u64 } else { 2 };
         let memory = if chance.chance(1, rarely) { memory } else { ample.memory };

@@ -15,10 +15,8 @@ impl Draw<'_> {
             return;
         }
         for _ in 0..12 {
-            let (pause, host) = (
-                pause + self.target.chances().extras.up_to(SECOND),
-                self.target.context().machines.any_node(),
-            );
+            let pause = pause + self.target.chances().extras.up_to(SECOND);
+            let host = self.target.context().machines.any_node();
             self.hit_later(pause, host, NodeFault::Visit);
         }
         if self.target.chances().extras.chance(1, 3) {

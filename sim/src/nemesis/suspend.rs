@@ -21,8 +21,10 @@ impl Draw<'_> {
         };
         self.target.context().counts.coverage.reach(Situation::MachineSuspended);
         let timing = &self.target.options().timing;
-        let (timeout, lease) = (timing.election_timeout.0, timing.lease.0);
-        let (replaced, key) = (3 * timeout, self.contended_key(partition));
+        let timeout = timing.election_timeout.0;
+        let lease = timing.lease.0;
+        let replaced = 3 * timeout;
+        let key = self.contended_key(partition);
         let awake = replaced + span;
         self.schedule_contention(node, key, true, (2, 0, timeout / 10));
         let slept = timeout / 10;

@@ -83,7 +83,8 @@ fn has_clients_for(bug: Bug, options: &Options) -> bool {
 }
 
 fn has_cluster_for(bug: Bug, options: &Options) -> bool {
-    let (phases, elastic) = (&options.phases, options.elastic.as_ref());
+    let phases = &options.phases;
+    let elastic = options.elastic.as_ref();
     let has_leases = options.reads == Reads::Lease && options.factor >= 3;
     match bug {
         Bug::LastPassSkipped

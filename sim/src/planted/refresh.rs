@@ -35,7 +35,8 @@ pub fn refresh(
     planted: &Planted,
     effort: Effort,
 ) -> Result<Option<Entry>, String> {
-    let (bug, name) = (planted.bug, name_of(planted.bug));
+    let bug = planted.bug;
+    let name = name_of(planted.bug);
     let path = record.path_of(&name);
     let keep = |text: String, checker| {
         write(&path, &text)?;
@@ -108,7 +109,8 @@ mod tests {
         }
         write(&root.join("core/src/config/bug.rs"), "    /// It forgets.\n    LifeReused,\n")
             .expect("its folder exists");
-        let (planted, bug) = (select(Some("life-reused"))[0], Bug::LifeReused);
+        let planted = select(Some("life-reused"))[0];
+        let bug = Bug::LifeReused;
         let mut record = Record { root: root.clone(), entries: <_>::default() };
         let path = record.path_of("planted/life_reused");
         let effort = Effort { first_seed: 0, seeds: 20, events: 100_000 };

@@ -139,7 +139,9 @@ impl Stream {
 
     fn step(&mut self, at: Time, place: usize, tracer: &mut Tracer<'_>) {
         let player = self.player.as_mut().expect("it is due");
-        let (node, engine, turn) = (player.node(), player.engine(), player.turns() + 1);
+        let node = player.node();
+        let engine = player.engine();
+        let turn = player.turns() + 1;
         self.has_begun = true;
         match player.step() {
             Err(error) => self.replayed.stop = Some(Stop::Unreadable(error)),
@@ -160,7 +162,8 @@ impl Stream {
                 }
             }
         }
-        (self.replayed.turns, self.replayed.hash) = (player.turns(), player.hash());
+        self.replayed.turns = player.turns();
+        self.replayed.hash = player.hash();
     }
 }
 

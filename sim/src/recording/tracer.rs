@@ -130,7 +130,8 @@ impl<'t> Tracer<'t> {
             let bytes = &out.replies.whole(client);
             let client = self.client(file, ClientId(client));
             let kind = Kind::Answer { since: client.since.take().unwrap_or(at) };
-            let (party, text) = (Party::Client(client.number), show_bytes(bytes));
+            let party = Party::Client(client.number);
+            let text = show_bytes(bytes);
             self.trace.tell_of(at, party, kind, Party::Node(node), format_args!("gets {text}"));
         }
     }
@@ -183,7 +184,8 @@ impl<'t> Tracer<'t> {
                 view.applied.0,
                 view.digest
             );
-            let (party, partition) = (Party::Node(player.node()), Some(view.partition));
+            let party = Party::Node(player.node());
+            let partition = Some(view.partition);
             self.trace.add(Record { at, party, kind: Kind::State, partition, peer: None, text });
         }
     }
@@ -213,7 +215,8 @@ fn words<'a>(args: &Args<'a>) -> Vec<&'a [u8]> {
 /// The inputs of a turn, and its outputs in the replay, as lines.
 pub(super) fn details(played: &Played<'_>) -> Vec<String> {
     let kinds = |bytes| frames(bytes).map(kind_of_frame).collect::<Vec<_>>().join(", ");
-    let (mut inputs, mut outputs) = (Vec::new(), Vec::new());
+    let mut inputs = Vec::new();
+    let mut outputs = Vec::new();
     for entry in &played.inputs {
         match entry {
             Entry::Input(Input::Commands { client, offered, bytes, .. }) => {

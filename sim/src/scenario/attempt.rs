@@ -30,9 +30,11 @@ pub(crate) struct Attempt {
 
 /// Plays a scenario with a planted bug, up to its first violation.
 pub(crate) fn attempt(text: &str, bug: Bug) -> Result<Attempt, Error> {
-    let (lines, mut world) = (parse::parse(text)?, None);
+    let lines = parse::parse(text)?;
+    let mut world = None;
     let prepare = |world: &mut World| {
-        (world.options.bug, world.connections.generated) = (bug, Some(Vec::new()));
+        world.options.bug = bug;
+        world.connections.generated = Some(Vec::new());
     };
     let stopped = match run::catch(|| play::play(&lines, &mut world, prepare)) {
         Ok(unmet) => unmet?.map(|what| Finding { checker: EXPECTATION.into(), what }),

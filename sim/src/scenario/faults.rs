@@ -43,7 +43,8 @@ impl Parser<'_> {
     }
 
     fn fault_with_detail(&mut self, verb: &str, lasts: Time) -> Parsed<Action> {
-        let (target, detail) = (self.target()?, self.word()?);
+        let target = self.target()?;
+        let detail = self.word()?;
         let fault = match (verb, detail.as_str()) {
             ("slow-cpu", turn) => NodeFault::SlowCpu(span(turn)?, lasts),
             ("drift", rate) => NodeFault::Drift(drift(rate)?, lasts),

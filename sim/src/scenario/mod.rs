@@ -109,7 +109,8 @@ fn play_once(
         Ok(result) => result?,
         Err(panic) => Some(format!("Assertion: {panic}")),
     };
-    let (mut trace, mut hash) = (String::new(), 0);
+    let mut trace = String::new();
+    let mut hash = 0;
     if let Some(world) = &mut world {
         trace = world.trace.take();
         hash = world.hash.value();

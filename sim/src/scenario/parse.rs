@@ -22,7 +22,9 @@ const PATIENCE: Time = 10 * SECOND;
 /// Parses a whole scenario.
 pub(super) fn parse(text: &str) -> Result<Vec<Line>, Error> {
     let mut lines = Vec::new();
-    let (mut names, mut settings, mut open) = (Vec::new(), Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut settings = Vec::new();
+    let mut open = Vec::new();
     let mut numbered = (1..).zip(text.lines()).peekable();
     while let Some((number, whole)) = numbered.next() {
         let text = whole.split('#').next().unwrap_or_default().trim();
@@ -93,7 +95,8 @@ impl Parser<'_> {
             "open" => self.open()?,
             "fill" => self.fill()?,
             "delete" => {
-                let (client, count) = (self.word()?, number(&self.word()?)?);
+                let client = self.word()?;
+                let count = number(&self.word()?)?;
                 self.expect("keys")?;
                 Action::Delete { client, count }
             }
@@ -122,7 +125,8 @@ impl Parser<'_> {
             "fill-disk" => self.fill_disk()?,
             "read-after-wait" => on_world(World::read_after_wait),
             "limit-disk" => {
-                let (target, bytes) = (self.target()?, number(&self.word()?)?);
+                let target = self.target()?;
+                let bytes = number(&self.word()?)?;
                 on_node(target, move |world, node| world.limit_disk(node, bytes))
             }
             "limit-disks" => {
@@ -144,13 +148,16 @@ impl Parser<'_> {
             "cut" => self.on_link("->", |world, (from, to)| world.cut(Links::one(from, to)))?,
             "hold" => self.on_link("->", |world, (from, to)| world.hold(Links::one(from, to)))?,
             "echo" => {
-                let (from, to) = (self.target()?, self.arrow("->")?);
+                let from = self.target()?;
+                let to = self.arrow("->")?;
                 let kind = if self.optional("only") { Some(self.word()?) } else { None };
                 Action::Echo { from, to, kind }
             }
             "bridge" => on_node(self.target()?, World::cut_bridge),
             "flap" => {
-                let (a, b, span) = (self.target()?, self.arrow("<->")?, span(&self.word()?)?);
+                let a = self.target()?;
+                let b = self.arrow("<->")?;
+                let span = span(&self.word()?)?;
                 Action::OnLink(a, b, Box::new(move |it, (a, b)| it.flap(Links::both(a, b), span)))
             }
             "slow" => on_node(self.target()?, |world, node| {
@@ -175,13 +182,15 @@ impl Parser<'_> {
             "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
             "corrupt-memory" => on_each([self.target()?], applying(NodeFault::CorruptMemory)),
             "limit-memory" => {
-                let (target, bytes) = (self.target()?, number(&self.word()?)?);
+                let target = self.target()?;
+                let bytes = number(&self.word()?)?;
                 let policy = self.word().map_or(Ok(Policy::NoEviction), |it| Policy::read(&it))?;
                 on_each([target], move |world, node| world.limit_memory(node, bytes, policy))
             }
             "clock" => self.clock()?,
             "drift" => {
-                let (target, ppm) = (self.target()?, drift(&self.word()?)?);
+                let target = self.target()?;
+                let ppm = drift(&self.word()?)?;
                 on_node(target, move |world, node| world.drift(node, ppm))
             }
             "disk" => self.disk()?,
@@ -207,7 +216,8 @@ impl Parser<'_> {
 
     fn repeat(mut self, text: &str) -> Parsed<Action> {
         let words = self.take_command(text)?;
-        let (client, count) = (self.word()?, number(&self.word()?)?);
+        let client = self.word()?;
+        let count = number(&self.word()?)?;
         self.expect("times")?;
         self.expect("every")?;
         let every = span(&self.word()?)?;
@@ -355,7 +365,8 @@ impl Parser<'_> {
                 self.at -= 1;
                 let target = if self.optional("each") { None } else { Some(self.target()?) };
                 self.at += 1;
-                let (count, stock) = (number(&self.word()?)?, stock(&self.word()?)?);
+                let count = number(&self.word()?)?;
+                let stock = stock(&self.word()?)?;
                 Expectation::Has { target, count, stock }
             }
             _ => {

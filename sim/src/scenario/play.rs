@@ -49,7 +49,8 @@ pub(super) fn play(
 }
 
 fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<Failed, Error> {
-    let (mut names, mut dialogs) = (BTreeMap::new(), Dialogs::default());
+    let mut names = BTreeMap::new();
+    let mut dialogs = Dialogs::default();
     world.start_all();
     if !has_timeline && !await_leaders(world) {
         return Ok(Some(format!("line {}: a partition has no leader", lines[0].number)));
@@ -330,7 +331,8 @@ impl Runner<'_> {
         words: &[String],
         pace: Option<(Time, Time)>,
     ) -> Failed {
-        let (sent, (every, within)) = (self.world.now(), pace.unwrap_or((0, 10 * SECOND)));
+        let sent = self.world.now();
+        let (every, within) = pace.unwrap_or((0, 10 * SECOND));
         self.world.take_answer(client);
         self.world.send_words(client, &words.iter().map(String::as_str).collect::<Vec<_>>());
         if !self.world.run_while(sent + within, |world| !world.waits(client)) {
@@ -358,7 +360,8 @@ impl Runner<'_> {
         let mut links = Links::NONE;
         for from in 0..nodes {
             for to in 0..nodes {
-                let (a, b) = (place[from].or(rest), place[to].or(rest));
+                let a = place[from].or(rest);
+                let b = place[to].or(rest);
                 if a.is_none() || b.is_none() {
                     return Err("a partition must put each node on a side".into());
                 }
@@ -423,7 +426,8 @@ impl Runner<'_> {
                 (!self.world.waits(client)).then(|| describe_answer(got))
             }
             Expectation::Sees { target, other, liveness } => {
-                let (target, other) = (self.node(target)?, self.node(other)?);
+                let target = self.node(target)?;
+                let other = self.node(other)?;
                 let fits = |world: &World| world.opinion(target, other) == Some(*liveness);
                 let there = self.world.run_while(until, fits);
                 (!there).then(|| format!("its view is {:?}", self.world.opinion(target, other)))

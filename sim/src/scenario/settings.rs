@@ -7,7 +7,8 @@ use crate::{planted, settings};
 
 /// The cluster that the words of these lines describe.
 pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
-    let (mut options, mut has_timeline) = (settings::defaults(), false);
+    let mut options = settings::defaults();
+    let mut has_timeline = false;
     for word in words {
         match word.split_once('=') {
             Some(("bug", name)) => {
@@ -34,7 +35,8 @@ pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
 
 /// Refuses settings that contradict each other.
 pub(super) fn check(options: &Options) -> Parsed<()> {
-    let (workload, is_fixed) = (&options.workload, options.elastic.is_none());
+    let workload = &options.workload;
+    let is_fixed = options.elastic.is_none();
     let mistakes = [
         (options.founders() > options.nodes, "a cluster has no more founders than nodes"),
         (is_fixed && !options.eventual.is_empty(), "`eventual` needs `founders`"),

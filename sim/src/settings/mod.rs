@@ -36,7 +36,8 @@ pub fn defaults() -> Options {
 /// The settings that turn the [`defaults`] into these options, in that order. The planted bug and
 /// the trace are no settings.
 pub fn changed(options: &Options) -> Vec<Setting> {
-    let (mut so_far, mut settings) = (defaults(), Vec::new());
+    let mut so_far = defaults();
+    let mut settings = Vec::new();
     for row in TABLE.iter() {
         let wanted = (row.get)(options).filter(|value| (row.get)(&so_far).as_ref() != Some(value));
         if let Some(value) = wanted {
@@ -66,7 +67,8 @@ mod tests {
             for Setting { name, value, .. } in changed(&drawn) {
                 assert_eq!(set(&mut rebuilt, name, &value), Ok(()), "{name}={value}");
             }
-            let (drawn, rebuilt) = (format!("{drawn:#?}"), format!("{rebuilt:#?}"));
+            let drawn = format!("{drawn:#?}");
+            let rebuilt = format!("{rebuilt:#?}");
             let differs = drawn.lines().zip(rebuilt.lines()).find(|(one, other)| one != other);
             assert_eq!(differs, None, "this field needs a row in src/settings/table.rs");
         }

@@ -42,7 +42,8 @@ impl<'f> Failure<'f> {
 
 /// The plain words up to the first semicolon, except those in quotes and brackets.
 fn fixed_words(text: &str) -> Vec<&str> {
-    let (mut words, mut rest) = (Vec::new(), text);
+    let mut words = Vec::new();
+    let mut rest = text;
     loop {
         let (plain, marked) = rest.split_at(rest.find(['`', '"', '[', ';']).unwrap_or(rest.len()));
         let all = plain.split(' ').map(|word| word.trim_end_matches([',', '.', ':']));

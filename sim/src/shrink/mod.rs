@@ -106,7 +106,8 @@ impl Shrinker {
         pass(self);
         let text = self.best.draft.text();
         if !self.is_careful && text != before.draft.text() && !self.passes_without_bug(&text) {
-            (self.best, self.is_careful) = (before, true);
+            self.best = before;
+            self.is_careful = true;
             pass(self);
         }
     }
@@ -173,7 +174,8 @@ mod tests {
     #[test]
     fn the_actions_of_a_seed_repeat_its_run() {
         for options in (0..by_volume(3, 12)).map(draw) {
-            let (seed, drawn) = (options.seed, Draft::of_run(&options));
+            let seed = options.seed;
+            let drawn = Draft::of_run(&options);
             let played = attempt(&drawn.text(), Bug::None).expect("it parses");
             assert_eq!(played.hash, run(options).hash, "seed {seed}");
             let stated = Draft { faults: Faults::Background, ..drawn.with_steps(played.emitted) };

@@ -285,7 +285,8 @@ impl GossipWorld {
                 let has_told = seen.is_none_or(|it| told == Some(it.liveness));
                 (!is_true || !has_told).then(|| {
                     let truth = if truth.process.is_some() { "running" } else { "stopped" };
-                    let (at, other) = (at + 1, other + 1);
+                    let at = at + 1;
+                    let other = other + 1;
                     let seen = seen.map_or("unknown".into(), |it| {
                         format!("{:?} in its life {:?}", it.liveness, it.about)
                     });

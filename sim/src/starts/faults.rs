@@ -80,7 +80,8 @@ impl Nemesis {
         if let Some(called) = world.plan.called {
             add_strangers(called, world);
         }
-        let (chance, mishaps) = (Chance::new(seed, 2), Chance::new(seed, 4));
+        let chance = Chance::new(seed, 2);
+        let mishaps = Chance::new(seed, 4);
         Self { chance, mishaps, next_at: Instant(0), has_retired_seed: false, has_healed: false }
     }
 

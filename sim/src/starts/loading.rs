@@ -55,7 +55,8 @@ impl World {
         let Some(files) = self.hosts[host].files.as_ref().filter(|it| it.lacks_file) else {
             return Ok(false);
         };
-        let (now, secret) = (self.now, files.secret);
+        let now = self.now;
+        let secret = files.secret;
         let kept: Vec<_> = files.addresses.values().copied().collect();
         let questions =
             self.hosts[host].vet(now, |it| call!(Vetting::ask_for_repairers(it, &kept)));

@@ -7,8 +7,10 @@ use crate::queue::Time;
 
 /// The record of an event of a node.
 pub(super) fn record(at: Time, node: NodeId, event: &Event) -> Record {
-    let (partition, peer) = (partition_of(event), peer_of(event));
-    let (kind, text) = (kind_of(event), describe(event));
+    let partition = partition_of(event);
+    let peer = peer_of(event);
+    let kind = kind_of(event);
+    let text = describe(event);
     Record { at, party: Party::Node(node), kind, partition, peer, text }
 }
 
@@ -183,7 +185,9 @@ fn describe_stall(stalled: bool) -> &'static str {
 }
 
 fn describe_forgotten(life: Life, known: Life, told_by: NodeId) -> String {
-    let (life, known, node) = (life.number(), known.number(), told_by.0);
+    let life = life.number();
+    let known = known.number();
+    let node = told_by.0;
     format!("life {life} has forgotten life {known} that n{node} knows")
 }
 

@@ -73,7 +73,9 @@ impl Trace {
         let is_exact = filter.details || !filter.kinds.is_empty();
         let mut text = String::new();
         for record in self.records().into_iter().filter(|record| filter.accepts(self, record)) {
-            let (ms, us, line) = (record.at / MS, record.at % MS / 1_000, self.names.line(record));
+            let ms = record.at / MS;
+            let us = record.at % MS / 1_000;
+            let line = self.names.line(record);
             let written = if is_exact {
                 writeln!(text, "{ms:>8}.{us:03} {}", on_one_line(&line.to_string()))
             } else {

@@ -37,7 +37,8 @@ impl<'a> Load<'a> {
             Self::Frames(_) => summarize(message),
             Self::Datagram(_) => summarize_datagram(message),
         };
-        let (party, peer) = (Party::Node(from), Some(Party::Node(to)));
+        let party = Party::Node(from);
+        let peer = Some(Party::Node(to));
         Record { at, party, kind: Kind::Message(delivery), partition, peer, text }
     }
 }

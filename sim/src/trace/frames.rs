@@ -55,8 +55,12 @@ pub(super) fn summarize_datagram(bytes: &[u8]) -> Summary {
 
 /// Keeps the name of a message and the fields that are set. Leaves out the names of their types.
 fn condense(description: &str) -> Summary {
-    let (mut name, mut partition, mut fields) = ("", None, String::new());
-    let (mut rest, mut field, mut wrapper) = (description, "", "");
+    let mut name = "";
+    let mut partition = None;
+    let mut fields = String::new();
+    let mut rest = description;
+    let mut field = "";
+    let mut wrapper = "";
     while let Some(start) = rest.find(|it: char| it.is_alphanumeric() || it == '[') {
         rest = &rest[start..];
         if let Some((list, after)) = rest.strip_prefix('[').and_then(|it| it.split_once(']')) {
@@ -75,7 +79,8 @@ fn condense(description: &str) -> Summary {
         {
             name = word;
         } else if rest.starts_with(':') {
-            (field, wrapper) = (word, "");
+            field = word;
+            wrapper = "";
         } else if rest.starts_with('(') || rest.starts_with(" {") {
             wrapper = word;
         } else if wrapper == "PartitionId" && partition.is_none() {

@@ -122,7 +122,8 @@ impl Trace {
         what: Arguments<'_>,
     ) {
         if self.enabled {
-            let (peer, text) = (Some(peer), what.to_string());
+            let peer = Some(peer);
+            let text = what.to_string();
             self.add(Record { at, party, kind, partition: None, peer, text });
         }
     }

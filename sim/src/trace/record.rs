@@ -191,7 +191,8 @@ impl Names {
     /// The line of a record, without its time.
     pub(super) fn line(&self, record: &Record) -> impl fmt::Display {
         let Record { at, party, kind, peer, text, .. } = record;
-        let (who, peer) = (self.of(*party), self.of(peer.unwrap_or(Party::Cluster)));
+        let who = self.of(*party);
+        let peer = self.of(peer.unwrap_or(Party::Cluster));
         fmt::from_fn(move |out| match (*kind, party) {
             (Kind::Script, _) => write!(out, "> {text}"),
             (Kind::Fault, _) => write!(out, "fault {text}"),

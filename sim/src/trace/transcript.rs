@@ -31,7 +31,8 @@ struct Exchange {
 
 impl Transcript {
     pub(crate) fn sent(&mut self, client: &str, command: &str) -> Place {
-        let (client, command) = (client.into(), command.into());
+        let client = client.into();
+        let command = command.into();
         let happened = std::mem::take(&mut self.happened);
         self.exchanges.push(Exchange { happened, client, command, reply: None, heard: Vec::new() });
         Place(self.exchanges.len() - 1)

@@ -200,7 +200,8 @@ fn check_outcome(
 
 /// Checks that an error has a cause that the manual names.
 fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Clients<'_>) {
-    let (state, options) = (&clients.connections[client], &clients.options);
+    let state = &clients.connections[client];
+    let options = &clients.options;
     // `Guarded` has judged the cause of READONLY.
     if state.name.is_some() || guarded::is_refusal(error) {
         return;

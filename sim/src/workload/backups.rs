@@ -79,7 +79,8 @@ impl Reading {
         if !self.pages.is_loaded() {
             return Ok(());
         }
-        let (pages, mut outcome) = (std::mem::replace(&mut self.pages, Store::new(0)), Ok(()));
+        let pages = std::mem::replace(&mut self.pages, Store::new(0));
+        let mut outcome = Ok(());
         for keyspace in (0..KEYSPACES).map(Keyspace) {
             pages.scan(keyspace, 0, usize::MAX, &mut |name, value| {
                 if !self.keys.insert((keyspace, name.to_vec())) {
@@ -118,7 +119,8 @@ impl Workload for Backups {
 
     /// Such a client acts. It keeps its connection, unless an answer takes too long.
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let (now, mut pause) = (clients.machines.now, MS);
+        let now = clients.machines.now;
+        let mut pause = MS;
         if let Some(since) = clients.connections[client].oldest_pending() {
             clients.time_out(client, since);
             // Most answers come soon.
@@ -224,8 +226,8 @@ impl Backups {
     /// Sends a half of a transfer, or looks at an account. Returns the pause after that.
     fn transfer(&mut self, client: usize, clients: &mut Clients<'_>) -> Time {
         let chance = &mut clients.machines.chances.backups;
-        let (account, looks) =
-            (format!("{PREFIX}{}", chance.up_to(ACCOUNTS - 1)), chance.chance(1, 4));
+        let account = format!("{PREFIX}{}", chance.up_to(ACCOUNTS - 1));
+        let looks = chance.chance(1, 4);
         let Some(Banker::Teller(is_half_done)) = &mut self.bankers[client] else {
             return MS;
         };
@@ -277,9 +279,12 @@ impl Backups {
             ["LINDEX", account, _] if account.starts_with(PREFIX) => BankAnswer::LastWrite,
             ["BACKUP", "BEGIN"] | ["BACKUP", "BEGIN", "EVENTUAL"] => {
                 // The reader of a backup knows no secret of the cluster.
-                let (backup, pages) = (self.one_moment.begin(), Store::new(0));
-                let (modelled, begun) = (Database::default(), [Moment(clients.machines.now); 2]);
-                let (keys, crossing) = (BTreeSet::new(), BackedUp::default());
+                let backup = self.one_moment.begin();
+                let pages = Store::new(0);
+                let modelled = Database::default();
+                let begun = [Moment(clients.machines.now); 2];
+                let keys = BTreeSet::new();
+                let crossing = BackedUp::default();
                 let eventual = EventualBackup::new(eventual_keyspaces(client, clients));
                 let is_eventual_only = words.len() > 2;
                 let reading = Reading {

@@ -68,11 +68,13 @@ impl Workload for Crossing {
     }
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let (now, state) = (clients.machines.now, &clients.connections[client]);
+        let now = clients.machines.now;
+        let state = &clients.connections[client];
         let session = self.sessions[client].filter(|it| it.is_ready && state.connected);
         let chance = &mut clients.machines.chances.workload;
         let pause = chance.between(1, 2) * PERIOD_MS * MS - now % (PERIOD_MS * MS);
-        let (pause, roams) = (pause + chance.up_to(6 * MS), chance.chance(1, 16));
+        let pause = pause + chance.up_to(6 * MS);
+        let roams = chance.chance(1, 16);
         if let Some(since) = state.oldest_pending() {
             clients.time_out(client, since);
         } else if clients.machines.settling {
@@ -142,7 +144,8 @@ impl Crossing {
         keys: [usize; 2],
         clients: &mut Clients<'_>,
     ) {
-        let (session, now) = (self.session(client), Moment(clients.machines.now));
+        let session = self.session(client);
+        let now = Moment(clients.machines.now);
         let checker = &mut clients.connections.serializable;
         let ids =
             keys.map(|key| checker.sent(now, (session.number, family), Form::Watch(key), &[]));
@@ -159,7 +162,8 @@ impl Crossing {
         steps: &[Step],
         clients: &mut Clients<'_>,
     ) {
-        let (place, now) = ((self.session(client).number, family), Moment(clients.machines.now));
+        let place = (self.session(client).number, family);
+        let now = Moment(clients.machines.now);
         let id = clients.connections.serializable.sent(now, place, form, steps);
         let tag = Awaited::Request(id);
         let texts = steps.iter().map(|step| step.text(family));
@@ -217,7 +221,8 @@ impl Crossing {
         let only_scripts = count == 3 && self.value % 4 == 0;
         for _ in 0..count {
             let chance = &mut clients.machines.chances.workload;
-            let (keys, [from, to]) = (two_of(0..KEYS, chance), two_of(LISTS, chance));
+            let keys = two_of(0..KEYS, chance);
+            let [from, to] = two_of(LISTS, chance);
             let (form, steps) = match chance.up_to(23) {
                 _ if only_scripts => {
                     let steps = self.draw_steps(chance);
@@ -255,7 +260,8 @@ impl Crossing {
 
     fn draw_step(&mut self, chance: &mut Chance) -> Step {
         let pairs = [STRINGS, LISTS, SETS].map(|keys| two_of(keys, chance));
-        let ([strings, lists, sets], alike) = (pairs, pairs[chance.index(pairs.len())]);
+        let [strings, lists, sets] = pairs;
+        let alike = pairs[chance.index(pairs.len())];
         self.value += 1;
         match chance.up_to(23) {
             0..=2 => Step::Read(alike[0]),

@@ -72,7 +72,8 @@ impl Driver {
 
     /// Tells all engines of a node about their machine.
     fn bring_news(&mut self, node: usize, client: usize, clients: &mut Clients<'_>) {
-        let (options, machines) = (clients.options, &mut *clients.machines);
+        let options = clients.options;
+        let machines = &mut *clients.machines;
         let mut memory = budget::Report::default();
         if let Some(engine) = &machines.nodes[node].threads[0].engine {
             memory.budget = *engine.books().budget();

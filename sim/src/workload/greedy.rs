@@ -180,7 +180,9 @@ impl Greedy {
 
     /// Judges what the engine of a client must hold by the replies that it has given.
     fn check(&self, client: usize, clients: &mut Clients<'_>) {
-        let (connections, mut bytes, mut shared) = (&*clients.connections, 0, 0);
+        let connections = &*clients.connections;
+        let mut bytes = 0;
+        let mut shared = 0;
         let place = connections.place_of(client);
         for (other, greed) in self.greeds.iter().filter(|it| connections.place_of(*it.0) == place) {
             let state = &connections[*other];

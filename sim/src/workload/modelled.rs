@@ -63,7 +63,8 @@ impl Workload for Modelled {
 
     /// Such a client acts.
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let (now, state) = (clients.machines.now, &clients.connections[client]);
+        let now = clients.machines.now;
+        let state = &clients.connections[client];
         let mut pause = clients.machines.chances.workload.between(1, 150) * MS;
         if let Some(since) = state.oldest_pending() {
             // Such a client may block without a timeout.
@@ -110,7 +111,8 @@ impl Modelled {
             [head.map(Vec::from).to_vec(), generator.of_rule("user", chance, 0)].concat()
         });
         let users = users.collect();
-        let (stages, of_queues) = (PerClient::default(), Vec::new());
+        let stages = PerClient::default();
+        let of_queues = Vec::new();
         let parking = Chance::new(Seed::from_number(options.seed), stream::PARKING);
         Self { generator, stages, users, awaiting, of_queues, parking, guests: 0 }
     }
@@ -118,8 +120,8 @@ impl Modelled {
     /// A client in cluster mode stays with the node that MOVED has named, unless that is gone.
     fn connect_modelled(&mut self, client: usize, clients: &mut Clients<'_>) {
         let chance = &mut clients.machines.chances.workload;
-        let (other, keyspace) =
-            (chance.up_to(clients.machines.nodes.len() as u64 - 1), chance.chance(1, 6));
+        let other = chance.up_to(clients.machines.nodes.len() as u64 - 1);
+        let keyspace = chance.chance(1, 6);
         let stays = clients.connections[client].in_cluster_mode && chance.chance(3, 4);
         let node = if stays { clients.connections[client].node } else { other as usize };
         clients.disconnect_client(client);
@@ -133,7 +135,8 @@ impl Modelled {
 
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let is_in_rush = clients.is_in_rush();
-        let (generator, chance) = (&self.generator, &mut clients.machines.chances.workload);
+        let generator = &self.generator;
+        let chance = &mut clients.machines.chances.workload;
         let node = clients.connections[client].node;
         let now = clients.machines.nodes[node].clock.read(clients.machines.now).wall.0;
         let commands = if !self.users.is_empty() && chance.chance(1, 6) {

@@ -75,7 +75,8 @@ impl Workload for Observers {
     type Tag = Meaning;
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        let (options, caches) = (clients.options, clients.options.workload.caches);
+        let options = clients.options;
+        let caches = clients.options.workload.caches;
         let mut tasks = vec![Task::Tracks(&[]); caches];
         tasks.extend((caches > 0).then_some(Task::Marks));
         // A leader with notifications stays in contact with all nodes, so they never fall silent.
@@ -93,7 +94,8 @@ impl Workload for Observers {
     /// Such a client keeps its connection, unless a reply takes too long.
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         check_cache(client, clients);
-        let (now, state) = (clients.machines.now, &clients.connections[client]);
+        let now = clients.machines.now;
+        let state = &clients.connections[client];
         if let Some(since) = state.oldest_pending() {
             clients.time_out(client, since);
         } else if clients.machines.settling {
@@ -161,7 +163,8 @@ impl Workload for Observers {
     fn take_push(&mut self, client: usize, value: &[u8], clients: &mut Clients<'_>) -> bool {
         let Ok(Some((Value::Push(parts), _))) = decode(value) else { return false };
         let Connections { observed, model, .. } = &mut *clients.connections;
-        let (known, cache) = ((&observed.timelines, &*model), observed.caches.get_mut(&client));
+        let known = (&observed.timelines, &*model);
+        let cache = observed.caches.get_mut(&client);
         let (checker, verdict) = match &parts.collect::<Vec<_>>()[..] {
             [Value::Bulk(b"pmessage"), _, Value::Bulk(channel), Value::Bulk(message)] => {
                 let subscription = observed.subscriptions.entry(client).or_default();
@@ -217,7 +220,8 @@ impl Observers {
 
     fn connect(&mut self, client: usize, clients: &mut Clients<'_>) {
         clients.disconnect_client(client);
-        let (state, chance) = (self.state(client), &mut clients.machines.chances.caches);
+        let state = self.state(client);
+        let chance = &mut clients.machines.chances.caches;
         let node = chance.index(clients.machines.nodes.len());
         let select = format!("SELECT {}", KEYSPACES[0]);
         let setup = match &mut state.task {
@@ -227,7 +231,8 @@ impl Observers {
                 vec![select, "HELLO 3".into(), format!("CLIENT TRACKING ON {}", mode.join(" "))]
             }
             Task::Subscribes => {
-                let (kind, [first, second]) = (pick(chance, &["space", "event"]), KEYSPACES);
+                let kind = pick(chance, &["space", "event"]);
+                let [first, second] = KEYSPACES;
                 vec!["HELLO 3".into(), format!("PSUBSCRIBE __key{kind}@[{first}{second}]__:*")]
             }
             Task::Marks => vec![select],
@@ -245,14 +250,16 @@ impl Observers {
     /// Sends a few commands at once, so that the replies to reads wait behind writes. Like a real
     /// cache, the client reads only what it lacks.
     fn use_cache(&mut self, client: usize, mode: Mode, clients: &mut Clients<'_>) {
-        let (now, node) = (clients.machines.now, clients.connections[client].node);
+        let now = clients.machines.now;
+        let node = clients.connections[client].node;
         let unix_millis = clients.machines.nodes[node].clock.read(now).wall.0;
         for _ in 0..=clients.machines.chances.caches.up_to(3) {
             let chance = &mut clients.machines.chances.caches;
             let mut command =
                 self.generator.as_ref().expect("clients track").on_keys(chance, unix_millis);
             // More tags than the modelled clients prefer let a pipeline span partitions.
-            let (tag, in_transaction) = (pick(chance, &TAGS), chance.chance(1, 4));
+            let tag = pick(chance, &TAGS);
+            let in_transaction = chance.chance(1, 4);
             for key in command.iter_mut().filter(|word| word.starts_with(b"{a}")) {
                 key[..tag.len()].copy_from_slice(tag.as_bytes());
             }
@@ -286,8 +293,8 @@ impl Observers {
     fn mark(&mut self, client: usize, clients: &mut Clients<'_>) {
         self.keys += 1;
         let chance = &mut clients.machines.chances.caches;
-        let (marker, choice) =
-            (format!("{}{MARKER}{}", pick(chance, &TAGS), self.keys), chance.up_to(11));
+        let marker = format!("{}{MARKER}{}", pick(chance, &TAGS), self.keys);
+        let choice = chance.up_to(11);
         if chance.chance(1, 2) {
             clients.send_untagged(client, &words_of(&format!("SET {marker} 1")));
             clients.send_untagged(client, &words_of(&format!("DEL {marker}")));
@@ -315,7 +322,8 @@ impl Observers {
 
 /// Reports a change that a tracking client should have heard of by now.
 pub(crate) fn check_cache(client: usize, clients: &mut Clients<'_>) {
-    let (at, state) = (Moment(clients.machines.now), &clients.connections.clients[client]);
+    let at = Moment(clients.machines.now);
+    let state = &clients.connections.clients[client];
     let Some(cache) = clients.connections.observed.caches.get_mut(&client) else { return };
     let machine = &clients.machines.nodes[state.node];
     if !machine.up || machine.paused || machine.boot != state.boot {

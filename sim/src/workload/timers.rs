@@ -74,7 +74,8 @@ impl Workload for Timers {
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         let chance = &mut clients.machines.chances.workload;
-        let (pause, dice) = (chance.between(1, 250) * MS, chance.up_to(11));
+        let pause = chance.between(1, 250) * MS;
+        let dice = chance.up_to(11);
         let node = chance.index(clients.machines.nodes.len());
         if let Some(since) = clients.connections[client].oldest_pending() {
             clients.time_out(client, since);
@@ -120,12 +121,14 @@ impl Workload for Timers {
 impl Timers {
     /// Sets a timer on new keys, and often sends WAIT right behind that.
     fn write(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let (form, first) = (draw_form(clients), clients.connections.tokens);
+        let form = draw_form(clients);
+        let first = clients.connections.tokens;
         clients.connections.tokens += if form == Form::Plain { 1 } else { 2 };
         let node = &clients.machines.nodes[clients.connections[client].node];
         let now = node.clock.read(clients.machines.now).wall.0.cast_signed();
         let chance = &mut clients.machines.chances.workload;
-        let (ttl, waits) = (chance.between(20, 2_000).cast_signed(), chance.chance(1, 2));
+        let ttl = chance.between(20, 2_000).cast_signed();
+        let waits = chance.chance(1, 2);
         let (expiry, option) = if chance.chance(1, 3) {
             (Expiry::AtUnixTime(now + ttl), format!("PXAT {}", now + ttl))
         } else {
@@ -173,7 +176,8 @@ impl Timers {
                 clients.send_unrecorded(client, &[b"EXEC"], tag);
             }
             Form::Script { declared_keys } => {
-                let (count, names) = (declared_keys.to_string(), keys.map(|it| it.name.as_bytes()));
+                let count = declared_keys.to_string();
+                let names = keys.map(|it| it.name.as_bytes());
                 let head = ["EVAL", SCRIPT, &count].map(str::as_bytes);
                 let words = [&head[..], &names[..declared_keys], &first, &last].concat();
                 clients.send_unrecorded(client, &words, tag);
@@ -201,7 +205,9 @@ impl Timers {
         let error =
             timer.error(ttl, clients.flight(client), clients.checkers.setup().clock_errors.ppm);
         if error != 0 && !self.is_excused((timer, key), ttl, error, clients) {
-            let (name, expiry, sent) = (&key.name, timer.expiry, timer.written.0.0 / MS);
+            let name = &key.name;
+            let expiry = timer.expiry;
+            let sent = timer.written.0.0 / MS;
             let what = format!(
                 "`PTTL {name}` gets `{ttl}`, which is off by `{error}` ms; the key was set at \
                  {sent} ms to end {expiry:?}"
@@ -218,8 +224,10 @@ impl Timers {
         error: i64,
         clients: &Clients<'_>,
     ) -> bool {
-        let (losses, logs) = (clients.checkers.losses(), &clients.checkers.ttl_kept.clocks);
-        let (sent, size) = (timer.written.0, error.unsigned_abs());
+        let losses = clients.checkers.losses();
+        let logs = &clients.checkers.ttl_kept.clocks;
+        let sent = timer.written.0;
+        let size = error.unsigned_abs();
         let is_dated = matches!(timer.expiry, Expiry::AtUnixTime(_));
         // Both the time of a log and its offset may be as wrong as any clock has been.
         let offset_error = 2 * (clients.checkers.wall_clocks().spread() + logs.slipped());

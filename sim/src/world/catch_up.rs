@@ -97,7 +97,8 @@ impl Trial {
     }
 
     fn play(&mut self, world: &mut World, absence: Absence) -> Result<(), String> {
-        let (node, name) = (self.node, self.node + 1);
+        let node = self.node;
+        let name = self.node + 1;
         world.stop(node, Stop::Killed);
         let (missed, lacked) = match absence {
             Absence::Short => (self.keys / 2, self.keys / 2),
@@ -108,7 +109,8 @@ impl Trial {
             world.damage_disk(node, Damage::Wiped);
         }
         self.write(world, missed)?;
-        let (copies, begun) = (world.copies_of_good_files(), world.now());
+        let copies = world.copies_of_good_files();
+        let begun = world.now();
         world.start(node);
         // The link gains on the writes, except in pauses. A copy may be a quarter of the keys old.
         let needed = lacked * 5 / 4 * self.every / (LINK_PART * 3 / 4 - 1);
@@ -123,10 +125,8 @@ impl Trial {
                 pauses_at = world.now() + BETWEEN_PAUSES;
             }
         }
-        let (copies, held) = (
-            world.copies_of_good_files().saturating_sub(copies),
-            self.partitions(world).len() as u64,
-        );
+        let copies = world.copies_of_good_files().saturating_sub(copies);
+        let held = self.partitions(world).len() as u64;
         let most = if absence == Absence::Short { 0 } else { held };
         Rare::CaughtUpByCopy.count_if(copies > 0);
         if copies > most {
@@ -161,7 +161,8 @@ impl Trial {
 
     fn write(&mut self, world: &mut World, count: u64) -> Result<(), String> {
         for _ in 0..count {
-            let (sent, width) = (world.now(), self.value_bytes as usize);
+            let sent = world.now();
+            let width = self.value_bytes as usize;
             let key = format!("steady{}", self.written % self.keys);
             self.written += 1;
             world.take_answer(self.client);
@@ -179,7 +180,8 @@ impl Trial {
     }
 
     fn check_room(&self, world: &World, node: usize) -> Result<(), String> {
-        let (name, limits) = (node + 1, &world.options.limits);
+        let name = node + 1;
+        let limits = &world.options.limits;
         let threads = world.machines.nodes[node].threads.iter();
         let files: u64 = threads.map(|thread| thread.disk.recorded_bytes()).sum();
         if files > self.disk {
@@ -196,7 +198,8 @@ impl Trial {
 
     /// Those that the node should hold.
     fn partitions(&self, world: &World) -> Vec<PartitionId> {
-        let (ring, node) = (world.machines.rings.newest(), NodeId(self.node as u32 + 1));
+        let ring = world.machines.rings.newest();
+        let node = NodeId(self.node as u32 + 1);
         world.partitions().filter(|id| ring.row(*id).voters().contains(&node)).collect()
     }
 }

@@ -47,7 +47,9 @@ impl World {
         let partition = engine.ring().partitioning_for(keyspace).partition_of(name);
         let view = engine.eventual_view(partition).filter(|_| !engine.forwards(partition))?;
         let before = Shown::in_view(view.crdt.view(), Key { keyspace, name }, WallTime(0));
-        let (key, last, cleanups) = ((keyspace, name.to_vec()), view.last, view.crdt.cleanups());
+        let key = (keyspace, name.to_vec());
+        let last = view.last;
+        let cleanups = view.crdt.cleanups();
         (!view.crdt.is_busy()).then_some(LoneWrite { id, partition, key, last, cleanups, before })
     }
 

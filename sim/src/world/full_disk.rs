@@ -66,7 +66,8 @@ pub(super) fn check_full_disk(world: &mut World) {
 impl World {
     /// Fills the disk of a voter of the first partition, and judges how the cluster goes on.
     pub(crate) fn fill_disk(&mut self, node: usize, remedy: Remedy) {
-        let (partitioning, client) = (*self.machines.partitioning(), self.named_client("spared"));
+        let partitioning = *self.machines.partitioning();
+        let client = self.named_client("spared");
         let partition = partitioning.first();
         let is_at_home = |tag: &String| {
             partitioning.home_of(Key { keyspace: Keyspace(0), name: tag.as_bytes() }) == partition
@@ -130,7 +131,8 @@ impl Trial<'_> {
 
     /// Writes at all nodes in turn, and reads at the full one.
     fn go_on_without(&mut self) -> Result<(), String> {
-        let (name, before) = (self.node + 1, self.last_index());
+        let name = self.node + 1;
+        let before = self.last_index();
         let voters = self.voters();
         self.value_bytes += 1;
         for key in 0..KEYS {
@@ -200,7 +202,8 @@ impl Trial<'_> {
 
     /// Stops followers until the full one is needed, and starts them again.
     fn lose_others(&mut self) -> Result<(), String> {
-        let (voters, leader) = (self.voters(), self.world.leader(self.partition));
+        let voters = self.voters();
+        let leader = self.world.leader(self.partition);
         let Some(leader) = leader.filter(|_| self.world.options.nodes == voters.len()) else {
             return Ok(());
         };
@@ -290,7 +293,8 @@ impl Trial<'_> {
     }
 
     fn ask(&mut self, at: usize, words: &[&str]) -> String {
-        let (world, client) = (&mut *self.world, self.client);
+        let world = &mut *self.world;
+        let client = self.client;
         world.take_answer(client);
         if world.connect(client, at) {
             world.send_words(client, words);

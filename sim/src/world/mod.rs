@@ -206,7 +206,8 @@ impl World {
         if self.trace.is_detailed() {
             self.dump_before(at);
         }
-        (self.machines.now, self.machines.last_event) = (at, at);
+        self.machines.now = at;
+        self.machines.last_event = at;
         let is_of_nemesis = |it: &_| matches!(it, SimEvent::Fault | SimEvent::FaultStep { .. });
         while let Some(event) = self.machines.queue.pop_wanted(at, is_of_nemesis) {
             self.handle(event);

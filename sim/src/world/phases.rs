@@ -132,7 +132,8 @@ impl World {
 
     /// Ends the faults of links, and lets no new faults begin.
     pub(super) fn end_faults(&mut self) {
-        (self.machines.faulty, self.nemesis.draws) = (false, false);
+        self.machines.faulty = false;
+        self.nemesis.draws = false;
         self.machines.quiet_until = 0;
         context!(self).notice_repairs();
         self.end_effects();
@@ -142,7 +143,8 @@ impl World {
     }
 
     pub(super) fn heal_node(&mut self, node: usize) {
-        let (now, settings) = (self.machines.now, &self.options.clocks);
+        let now = self.machines.now;
+        let settings = &self.options.clocks;
         let off =
             self.machines.streams.of(Concern::Clock(node)).up_to(settings.offset_ms * 2) as i64;
         let off = off - settings.offset_ms as i64;

@@ -93,7 +93,8 @@ impl World {
             let first = if machine.joined { first.for_newcomer() } else { first };
             recovery = recovery.with_ring(first, elastic.member(NodeId(node as u32 + 1)));
         }
-        let (mut refused, mut pieces) = (None, Chance::new(seed, PIECES));
+        let mut refused = None;
+        let mut pieces = Chance::new(seed, PIECES);
         while let Some(file) = recovery.wants() {
             let content = state.disk.sync_and_read(&mut self.machines.pool, file);
             if let Err(error) = feed_in_pieces(&content, &mut pieces, &mut recovery) {
@@ -110,7 +111,8 @@ impl World {
         state.disk.readable_again();
         match recovered {
             Ok(engine) => {
-                let (at, id) = (Moment(self.machines.now), NodeId(node as u32 + 1));
+                let at = Moment(self.machines.now);
+                let id = NodeId(node as u32 + 1);
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
                 self.findings.eventual.recovered(at, id, &engine);
                 // The last process may have written a ring, and ended before it followed it.
@@ -226,7 +228,8 @@ impl World {
         let cuts =
             self.options.fsync == Fsync::Always && how == Stop::DiskFailed && chance.chance(1, 2);
         let tearing = if self.options.disk.tearing { Cut::Torn } else { Cut::Clean };
-        let (machine, pool) = (&mut self.machines.nodes[node], &mut self.machines.pool);
+        let machine = &mut self.machines.nodes[node];
+        let pool = &mut self.machines.pool;
         machine.has_hidden_loss |= self.options.may_lose_writes() && machine.has_unsynced();
         for disk in machine.threads.iter_mut().map(|thread| &mut thread.disk) {
             match how {
@@ -245,7 +248,8 @@ fn feed_in_pieces(
     chance: &mut Chance,
     recovery: &mut Recovery,
 ) -> Result<(), WalError> {
-    let (mut from, least) = (0, chance.up_to(20));
+    let mut from = 0;
+    let least = chance.up_to(20);
     loop {
         let power = least + chance.up_to(8);
         let end = file.bytes.len().min(from + 1 + chance.up_to(1 << power) as usize);

@@ -43,7 +43,8 @@ pub(super) fn check_restraint(world: &mut World) {
 
 /// Troubles a follower for a few election timeouts. Returns whether it did.
 fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
-    let (nodes, first) = (world.machines.nodes.len(), world.machines.partitioning().first());
+    let nodes = world.machines.nodes.len();
+    let first = world.machines.partitioning().first();
     let voters = world.machines.rings.newest().row(first).voters();
     let node = voters[chance.index(voters.len())].0 as usize - 1;
     let leader = world.leader(first).filter(|leader| *leader != node && voters.len() > 2);
@@ -96,7 +97,8 @@ fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
     let ring = Arc::clone(world.machines.rings.newest());
     let members = ring.members().iter().filter(|(_, state)| *state == State::In);
     let mut silent: Vec<usize> = members.map(|(it, _)| it.node.0 as usize - 1).collect();
-    let (count, may_replace) = (silent.len(), silent.len() > ring.factor());
+    let count = silent.len();
+    let may_replace = silent.len() > ring.factor();
     if !may_replace {
         return false;
     }
@@ -119,7 +121,9 @@ fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
     if let Some(node) =
         restraint::replaced(&ring, world.machines.rings.newest()).filter(|_| were_silent)
     {
-        let (node, silent, ms) = (node.0, silent.len(), span / 1_000_000);
+        let node = node.0;
+        let silent = silent.len();
+        let ms = span / 1_000_000;
         let what = format!("node {node} is replaced, with {silent} of {count} silent for {ms} ms");
         world.report_violation(restraint::NOTHING_MOVES, what);
     }

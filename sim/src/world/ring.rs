@@ -59,7 +59,8 @@ impl World {
             }
         }
         if ring.partitioning() != before.partitioning() {
-            let (first, end) = (ring.partitioning().first().0, ring.partitioning().end().0);
+            let first = ring.partitioning().first().0;
+            let end = ring.partitioning().end().0;
             tell!(self, Party::Cluster, Kind::Ring, "p{first} to p{} take over", end - 1);
             self.counts.coverage.reach(Situation::Resharded);
             self.connections.heard.resharded();

@@ -24,10 +24,12 @@ impl World {
     /// All settings of the core as the last engine has them now, with one line for each field.
     pub fn core_settings(&self) -> String {
         let Self { options, machines, .. } = self;
-        let (node, thread) = (options.nodes - 1, usize::from(options.engines) - 1);
+        let node = options.nodes - 1;
+        let thread = usize::from(options.engines) - 1;
         let engine = machines.engine_config(node, thread, options);
         let clients = machines.client_settings(node, options).unwrap_or_default();
-        let (gossip, ring) = (&options.gossip, machines.rings.newest().settings());
+        let gossip = &options.gossip;
+        let ring = machines.rings.newest().settings();
         format!("{engine:#?}\n{clients:#?}\n{gossip:#?}\n{ring:#?}")
     }
 
@@ -92,7 +94,8 @@ impl World {
 
     /// Freezes a wall clock, or lets it go on.
     pub fn freeze_clock(&mut self, node: usize, frozen: bool) {
-        let (clock, now) = (&mut self.machines.nodes[node].clock, self.machines.now);
+        let clock = &mut self.machines.nodes[node].clock;
+        let now = self.machines.now;
         if frozen { clock.freeze(now) } else { clock.thaw(now) }
     }
 

@@ -45,10 +45,12 @@ impl World {
     /// Lets each sync take this long, while the leader of the first partition works, hangs and
     /// crashes.
     pub(crate) fn slow_down_disks(&mut self, sync: Time) {
-        let (now, ms) = (self.machines.now, sync / MS);
+        let now = self.machines.now;
+        let ms = sync / MS;
         self.trace.note(now, format_args!("each sync takes {ms} ms"));
         self.machines.nodes.iter_mut().for_each(|node| node.disk_faults.shortest_sync = sync);
-        let (partition, client) = (self.machines.partitioning().first(), self.named_client("slow"));
+        let partition = self.machines.partitioning().first();
+        let client = self.named_client("slow");
         let mut trouble = SlowDisks { world: self, partition, client, sync };
         if let Err(what) = trouble.play() {
             let what = format!("partition {}: {what}; a sync takes {ms} ms", partition.0);
@@ -57,7 +59,8 @@ impl World {
         clients!(self).disconnect_client(client);
         for node in 0..self.machines.nodes.len() {
             let faults = &mut self.machines.nodes[node].disk_faults;
-            (faults.shortest_sync, faults.stalled_until) = (0, 0);
+            faults.shortest_sync = 0;
+            faults.stalled_until = 0;
             context!(self).hasten_syncs(node);
             self.start(node);
         }
@@ -110,7 +113,8 @@ impl SlowDisks<'_> {
         let leader = self.await_leader(None, further).ok_or("it has no leader")?;
         self.send(leader);
         // A new leader first commits the entry that opens its term.
-        let (client, most) = (self.client, self.time_of(2 * WRITE_SYNCS + further));
+        let client = self.client;
+        let most = self.time_of(2 * WRITE_SYNCS + further);
         let until = self.world.machines.now + most;
         let is_answered = self.world.run_while(until, |world| !world.waits(client));
         is_answered.then_some(()).ok_or("a write gets no reply")
@@ -131,7 +135,8 @@ impl SlowDisks<'_> {
 
     /// Waits for a leader other than `former`.
     fn await_leader(&mut self, former: Option<usize>, syncs: u64) -> Option<usize> {
-        let (partition, until) = (self.partition, self.world.machines.now + self.time_of(syncs));
+        let partition = self.partition;
+        let until = self.world.machines.now + self.time_of(syncs);
         let leader = |world: &World| world.leader(partition).filter(|it| Some(*it) != former);
         self.world.run_while(until, |world| leader(world).is_some());
         leader(self.world)

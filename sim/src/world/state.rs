@@ -39,7 +39,8 @@ impl World {
         if self.trace.is_detailed() {
             let end = self.violation().map_or(self.machines.now, |violation| violation.at.0);
             for message in self.machines.messages.iter().chain(&self.machines.held) {
-                let (from, to) = (id_of(message.from.into()), id_of(message.to.into()));
+                let from = id_of(message.from.into());
+                let to = id_of(message.to.into());
                 self.trace.in_flight(from, to, &message.bytes);
             }
             if let Some(what) = failure {
@@ -150,8 +151,9 @@ impl World {
             if view.role == Role::Leader && partition.0 > 0 && view.commit.0 > *last {
                 *last = view.commit.0;
                 let text = format!("p{} commits {last}", partition.0);
-                let (at, party, partition) =
-                    (self.machines.now, Party::node(node), Some(partition));
+                let at = self.machines.now;
+                let party = Party::node(node);
+                let partition = Some(partition);
                 self.trace.add(Record {
                     at,
                     party,
@@ -199,7 +201,9 @@ fn replica_lines(view: &ReplicaView<'_>) -> (PartitionId, Vec<String>) {
 
 fn eventual_lines(view: &EventualView<'_>) -> (PartitionId, Vec<String>) {
     let flags = flags([(view.filled, "filled"), (view.leaving, "leaving")]);
-    let (last, durable, records) = (view.last.0, view.durable.0, view.crdt.len());
+    let last = view.last.0;
+    let durable = view.durable.0;
+    let records = view.crdt.len();
     let head = format!("eventual, log up to {last}, durable {durable}, {records} records{flags}");
     (view.partition, with_keys(&head, &Keys::of(view.crdt.view())))
 }

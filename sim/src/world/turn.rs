@@ -65,7 +65,8 @@ impl World {
         if !machine.runs() {
             return;
         }
-        let (time, cost) = (machine.turn_time(now), machine.turn_cost);
+        let time = machine.turn_time(now);
+        let cost = machine.turn_cost;
         let lone = self.lone_write(node, thread);
         let capacity = self.nemesis.capacity(node, thread, &self.options, &self.machines);
         let heap = new_heap((node, thread), &self.options, &self.machines);
@@ -73,7 +74,8 @@ impl World {
         let state = &mut self.machines.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
         engine.pretend_shortages(shortages);
-        (self.counts.turns, state.turns) = (self.counts.turns + 1, state.turns + 1);
+        self.counts.turns += 1;
+        state.turns += 1;
         let mut out = self.turns.out.take().unwrap_or_default();
         out.clear();
         self.hash.number(tag::TURN, (node as u64) << 8 | thread as u64);

@@ -36,8 +36,8 @@ fn each_report_is_printed_and_belongs_to_one_cause() {
         simulator("swarm --seeds 0..8 --seconds 1 --bug ack-before-durable --keep-going --json");
     let sum: Value = serde_json::from_slice(&swarm.stdout).unwrap();
     assert_eq!((swarm.status.code(), &sum["seeds"]), (Some(1), &json!(8)));
-    let (causes, printed) =
-        (sum["causes"].as_array().unwrap(), String::from_utf8_lossy(&swarm.stderr));
+    let causes = sum["causes"].as_array().unwrap();
+    let printed = String::from_utf8_lossy(&swarm.stderr);
     let seeds: Vec<_> = causes.iter().flat_map(|it| it["seeds"].as_array().unwrap()).collect();
     assert!(seeds.iter().all(|seed| printed.contains(&format!("seed {seed}: "))), "{printed}");
     assert_eq!(seeds.len(), printed.lines().count());

@@ -40,7 +40,8 @@ fn rows_of(text: &str) -> Vec<&str> {
 fn each_excuse_has_one_row_and_is_used() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |name: &str| fs::read_to_string(root.join(name)).expect("it exists");
-    let (promises, excuses) = (read("PROMISES.md"), read("EXCUSES.md"));
+    let promises = read("PROMISES.md");
+    let excuses = read("EXCUSES.md");
     let (_, faults) = promises.split_once("## Open faults").expect("it has this section");
     let mut rows = rows_of(faults);
     assert_eq!(rows.len(), OPEN_FAULTS, "mend a new fault; lower this number for a mended one");
@@ -57,7 +58,8 @@ fn each_excuse_has_one_row_and_is_used() {
 #[test]
 fn each_checker_has_a_promise_and_each_named_checker_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (checks, world) = (sources(&root.join("src/check")), sources(&root.join("src/world")));
+    let checks = sources(&root.join("src/check"));
+    let world = sources(&root.join("src/world"));
     let checkers: BTreeSet<_> =
         names_after(&checks, ": &str =").chain(names_after(&world, "report_violation(")).collect();
     let page = fs::read_to_string(root.join("PROMISES.md")).expect("it exists");

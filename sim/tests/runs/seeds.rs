@@ -9,7 +9,8 @@ fn a_trace_changes_nothing() {
     for seed in 0..by_volume(1, 4) {
         let mut traced = draw(seed);
         traced.trace = true;
-        let (plain, traced) = (run(draw(seed)), run(traced));
+        let plain = run(draw(seed));
+        let traced = run(traced);
         assert_eq!(plain.hash, traced.hash, "seed {seed}");
         assert!(plain.trace.is_empty() && !traced.trace.is_empty());
     }

@@ -22,9 +22,11 @@ struct Values(BTreeMap<String, BTreeSet<String>>);
 
 impl Values {
     fn add(&mut self, text: &str) {
-        let (mut path, mut fields) = (Vec::new(), BTreeMap::<String, String>::new());
+        let mut path = Vec::new();
+        let mut fields = BTreeMap::<String, String>::new();
         for line in text.lines() {
-            let (rest, depth) = (line.trim_start(), line.len() - line.trim_start().len());
+            let rest = line.trim_start();
+            let depth = line.len() - line.trim_start().len();
             let name = rest.split_once(if depth == 0 { " " } else { ": " });
             if let Some((name, _)) = name {
                 path.retain(|(outer, _)| *outer < depth);
@@ -51,7 +53,8 @@ impl Values {
 
 #[test]
 fn seeds_draw_each_setting_and_scale_each_limit_down() {
-    let (seeds, mut values) = ((0..1_000).map(draw), Values::default());
+    let seeds = (0..1_000).map(draw);
+    let mut values = Values::default();
     seeds.clone().for_each(|options| values.add(&World::new(options).core_settings()));
     // The operator changes the settings of the ring during a run.
     let operated = seeds.filter(|options| {

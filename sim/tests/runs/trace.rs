@@ -54,7 +54,8 @@ fn assert_has(lines: &[String], pieces: &[&str]) {
 
 #[test]
 fn details_show_messages_commands_and_the_ends_of_faults() {
-    let ((usual, hash), (all, same)) = (story(""), story("--all --state-at 500,end"));
+    let (usual, hash) = story("");
+    let (all, same) = story("--all --state-at 500,end");
     assert_eq!(hash, same);
     assert!(!usual.iter().any(|line| line.contains("AppendEntries") || line.contains("state of")));
     assert_has(&all, &["AppendEntries p1 term=", "(delivered after"]);
@@ -151,7 +152,9 @@ fn digests_that_differ_are_explained_by_a_key_and_both_values() {
 
 #[test]
 fn each_arrival_belongs_to_one_sending() {
-    let (mut trace, from, to) = (Trace::detailed(), NodeId(1), NodeId(2));
+    let mut trace = Trace::detailed();
+    let from = NodeId(1);
+    let to = NodeId(2);
     trace.datagram_sent(1, from, to, b"a");
     trace.datagram_sent(2, from, to, b"a");
     trace.datagram_sent(3, from, to, b"b");

@@ -31,13 +31,16 @@ const COMMANDS: [&str; 13] = [
 
 fn config() -> EngineConfig {
     let mut config = EngineConfig::new(ClusterId(1), NodeId(1));
-    (config.limits.packed_bytes, config.limits.write_steps) = (100, 2);
+    config.limits.packed_bytes = 100;
+    config.limits.write_steps = 2;
     config
 }
 
 /// Runs the commands. Returns the batch of each.
 fn write(crdt: &mut Crdt, commands: &[&str]) -> Vec<Vec<u8>> {
-    let (mut buffer, mut bytes, mut batches) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
+    let mut batches = Vec::new();
     for line in commands {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let args = buffer.compose(&mut bytes, &words);
@@ -74,7 +77,9 @@ fn check(mut crdt: Crdt, accepted: bool) {
     let loaded = Crdt::load(&config(), Actor(1), &snapshot(&mut crdt)).expect("its own snapshot");
     assert!(loaded.records() == crdt.records(), "a snapshot has all records");
     write(&mut crdt, &COMMANDS[1..]);
-    let (now, grace, steps) = (WallTime(2 * WALL.0), Span(0), 1000);
+    let now = WallTime(2 * WALL.0);
+    let grace = Span(0);
+    let steps = 1000;
     crdt.sweep(Sweep { now, settled: now, grace, seen_by_peers: &[], most_tombstones: 0, steps });
 }
 
@@ -87,8 +92,10 @@ pub fn batches(bytes: &[u8]) {
 
 pub(super) fn batches_samples() -> Vec<Vec<u8>> {
     let mut source = Crdt::new(&config(), Actor(2));
-    let (mut samples, mut receiver) = (write(&mut source, &COMMANDS), replica(1));
-    let (start, piece) = (Position::default(), &comparisons_samples()[1]);
+    let mut samples = write(&mut source, &COMMANDS);
+    let mut receiver = replica(1);
+    let start = Position::default();
+    let piece = &comparisons_samples()[1];
     let taken = receiver.take_piece(&start, piece, source.seen(), samples.push_mut(Vec::new()));
     assert!(matches!(taken, Ok(Some(_))), "the sample is a piece");
     receiver.merge_seen(source.seen(), samples.push_mut(Vec::new()));
@@ -97,8 +104,10 @@ pub(super) fn batches_samples() -> Vec<Vec<u8>> {
 
 /// A request for a piece, or a piece.
 pub fn comparisons(bytes: &[u8]) {
-    let (mut crdt, mut piece) = (replica(1), Vec::new());
-    let (start, summary) = (Position::default(), crdt.seen().clone());
+    let mut crdt = replica(1);
+    let mut piece = Vec::new();
+    let start = Position::default();
+    let summary = crdt.seen().clone();
     if crdt.piece(bytes, 200, &mut piece).is_ok() {
         let taken = replica(2).take_piece(&start, &piece, &summary, &mut Vec::new());
         assert!(taken.is_ok(), "a request gets a sound piece");
@@ -108,7 +117,8 @@ pub fn comparisons(bytes: &[u8]) {
 }
 
 pub(super) fn comparisons_samples() -> Vec<Vec<u8>> {
-    let (mut ask, mut piece) = (Vec::new(), Vec::new());
+    let mut ask = Vec::new();
+    let mut piece = Vec::new();
     replica(1).ask(&Position::default(), &mut ask);
     replica(2).piece(&ask, usize::MAX, &mut piece).expect("the request is sound");
     vec![ask, piece]
@@ -128,7 +138,8 @@ pub(super) fn records_samples() -> Vec<Vec<u8>> {
     write(&mut short, &COMMANDS[3..]);
     let mut samples = Vec::new();
     for mut crdt in [short, replica(1)] {
-        let (whole, mut chunks) = (samples.push_mut(Vec::new()), snapshot(&mut crdt));
+        let whole = samples.push_mut(Vec::new());
+        let mut chunks = snapshot(&mut crdt);
         for chunk in &chunks {
             put_bytes(whole, chunk);
         }

@@ -83,7 +83,8 @@ fn batch_of(ops: &[&[u8]]) -> Vec<u8> {
 
 fn files_with(entry: &[u8]) -> BTreeMap<FileId, Vec<u8>> {
     let mut wal = new_wal();
-    let (mut files, mut disk) = (BTreeMap::new(), DiskBatch::default());
+    let mut files = BTreeMap::new();
+    let mut disk = DiskBatch::default();
     wal.hard_state(PARTITION, Term(1), Some(NodeId(1)));
     wal.entry(PARTITION, Term(1), Index(1), entry);
     flush(&mut wal, &mut disk, &mut files);

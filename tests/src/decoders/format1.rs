@@ -13,12 +13,16 @@ use super::WALL;
 
 /// The bytes as a header, a chunk, an entry and an operation. The operation is also applied.
 pub fn format1(bytes: &[u8]) {
-    let (mut store, mut op) = (Store::new(11), Vec::new());
+    let mut store = Store::new(11);
+    let mut op = Vec::new();
     _ = (header(bytes), entry(bytes), load_chunk(bytes, &mut store));
     if operation(bytes, &mut op).is_ok() {
-        let (version, steps, visited) = (Version(u64::MAX), usize::MAX, &Cell::new(0));
+        let version = Version(u64::MAX);
+        let steps = usize::MAX;
+        let visited = &Cell::new(0);
         let applying = Applying { now: WALL, version, steps, visited, bug: Bug::None };
-        let (buffer, reply) = (&mut ArgsBuffer::default(), &mut Reply::nowhere());
+        let buffer = &mut ArgsBuffer::default();
+        let reply = &mut Reply::nowhere();
         let applied = command::apply(&op, applying, &mut store, buffer, reply);
         assert!(applied.is_ok(), "a translated operation is well formed");
     }
@@ -32,7 +36,9 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
         put_bytes(&mut out, bytes);
         out
     };
-    let (name, value, time) = (&text(b"key")[..], &text(b"1.5")[..], &(2 * WALL.0).to_le_bytes());
+    let name = &text(b"key")[..];
+    let value = &text(b"1.5")[..];
+    let time = &(2 * WALL.0).to_le_bytes();
     let rules = &text(b"(+get ~a* -memory|purge)")[..];
     let operations: [&[&[u8]]; 12] = [
         &[&[1, 0], name, &[9], time, value],

@@ -27,7 +27,9 @@ fn entries(mut block: &[u8]) {
 }
 
 pub(super) fn samples() -> Vec<Vec<u8>> {
-    let (node, client, now) = (NodeId(1), ClientId(0), Now::default());
+    let node = NodeId(1);
+    let client = ClientId(0);
+    let now = Now::default();
     let placement = Placement::first(&[Site { node, weight: 100, zone: 0 }], 4, 1);
     let ring = (&Ring::fixed(&placement), &Member::new(node));
     let config = EngineConfig::new(ClusterId(7), node);
@@ -43,7 +45,8 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
         Entry::WorkDone(3),
         Entry::Finished(Digest::of(&Outputs::default())),
     ];
-    let (mut start, mut turn) = (Vec::new(), Vec::new());
+    let mut start = Vec::new();
+    let mut turn = Vec::new();
     entries[0].put(&mut start);
     entries[1..].iter().for_each(|entry| entry.put(&mut turn));
     let file =

@@ -31,11 +31,15 @@ pub fn restore(bytes: &[u8]) {
 }
 
 fn restores(store: &mut Store, name: &[u8], payload: &[u8]) -> bool {
-    let (mut buffer, mut bytes, mut op) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
+    let mut op = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"RESTORE", name, b"0", payload]);
     let spec = command::resolve(&args).expect("it is a command");
     command::encode_bounded(spec, Keyspace(0), &args, 64 << 20, &mut op);
-    let (steps, visited, mut answer) = (usize::MAX, &Cell::new(0), Vec::new());
+    let steps = usize::MAX;
+    let visited = &Cell::new(0);
+    let mut answer = Vec::new();
     let applying = Applying { now: WALL, version: Version(1), steps, visited, bug: Bug::None };
     let reply = &mut Reply::new(&mut answer, Proto::Resp2);
     let applied = command::apply(&op, applying, store, &mut ArgsBuffer::default(), reply);
@@ -44,10 +48,13 @@ fn restores(store: &mut Store, name: &[u8], payload: &[u8]) -> bool {
 }
 
 fn dump(store: &Store, name: &[u8]) -> Option<Vec<u8>> {
-    let (mut buffer, mut bytes, mut answer) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
+    let mut answer = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"DUMP", name]);
     let spec = command::resolve(&args).expect("it is a command");
-    let (found, steps) = (&Cell::default(), usize::MAX);
+    let found = &Cell::default();
+    let steps = usize::MAX;
     let reading = Reading { log: WALL, clock: WALL, chance: 0, found, steps, bug: Bug::None };
     let reply = &mut Reply::new(&mut answer, Proto::Resp2);
     let _ = command::read(spec, Keyspace(0), &args, reading, store, reply);

@@ -79,7 +79,8 @@ impl Harm {
                 }
             }
             Self::OlderCopy => {
-                let (copy, own) = (older_copy(&directory), directory.with_extension("own"));
+                let copy = older_copy(&directory);
+                let own = directory.with_extension("own");
                 fs::rename(&directory, &own)?;
                 fs::rename(copy, &directory)?;
                 done.paths = Files::Engines.within(&directory)?;

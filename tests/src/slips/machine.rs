@@ -55,7 +55,8 @@ pub(super) fn name(at: usize) -> String {
 }
 
 pub(super) fn set_address(at: usize, is_there: bool) -> io::Result<()> {
-    let (verb, address) = (if is_there { "add" } else { "del" }, format!("{}/32", address(at)));
+    let verb = if is_there { "add" } else { "del" };
+    let address = format!("{}/32", address(at));
     call(Command::new("ip").args(["address", verb, &address, "dev", "lo"]))
 }
 

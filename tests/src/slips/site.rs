@@ -48,7 +48,8 @@ impl Site {
     pub(super) fn fill(&mut self, harm: Harm) -> Result<(), String> {
         (0..KEYS).try_for_each(|_| self.await_write(0))?;
         let directories: Vec<_> = self.places().map(|at| self.cluster.data_dir(at)).collect();
-        let (ballast, begun) = ("x".repeat(BALLAST_BYTES), Instant::now());
+        let ballast = "x".repeat(BALLAST_BYTES);
+        let begun = Instant::now();
         while !directories.iter().all(|it| has_snapshots(it)) {
             let mut writes = redis::pipe();
             (0..8).for_each(|number| _ = writes.set(format!("ballast:{number}"), &ballast));
@@ -226,7 +227,9 @@ fn prepare_network(cluster: &mut Cluster, uses_names: bool) -> io::Result<()> {
         } else {
             format!("--bind={}", machine::address(at))
         };
-        let (number, total, peers) = (at + 1, peers.len(), peers.join(","));
+        let number = at + 1;
+        let total = peers.len();
+        let peers = peers.join(",");
         let founder = format!("{place} --node-num={number} --total-nodes={total} --peers={peers}");
         cluster.set_arguments(at, &founder.split(' ').chain(FLAGS).collect::<Vec<_>>());
     }

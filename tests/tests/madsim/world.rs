@@ -134,9 +134,12 @@ fn start(node: u32, count: u32) -> Simulated {
     let extras = Extras::check(&more).expect("the settings are right");
     let disks = NodeDisks::default();
     let ending = Arc::new(Mutex::new(None));
-    let (kept, outcome) = (disks.clone(), ending.clone());
+    let kept = disks.clone();
+    let outcome = ending.clone();
     let run = move || {
-        let (settings, disks, ending) = (settings.clone(), disks.clone(), ending.clone());
+        let settings = settings.clone();
+        let disks = disks.clone();
+        let ending = ending.clone();
         let running =
             node::run_with(settings, extras.clone(), disks, net::stop_signal(), |_, _, _| ());
         async move {
@@ -170,7 +173,9 @@ impl Load {
         let stop = Arc::new(AtomicBool::new(false));
         let count = Arc::new(AtomicUsize::new(0));
         let start = |writer: u32| {
-            let (stop, count, addresses) = (stop.clone(), count.clone(), world.addresses());
+            let stop = stop.clone();
+            let count = count.clone();
+            let addresses = world.addresses();
             let machine = client_node(&format!("writer-{writer}"), 50 + writer);
             machine.spawn(write(writer, addresses, stop, count))
         };
@@ -233,7 +238,8 @@ async fn write(
             pass(PAUSE).await;
             continue;
         };
-        let (key, value) = (format!("key:{writer}:{next}"), next.to_string());
+        let key = format!("key:{writer}:{next}");
+        let value = next.to_string();
         next += 1;
         match client.set(&key, &value).await {
             Ok(()) => {

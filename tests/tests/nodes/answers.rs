@@ -43,7 +43,8 @@ fn chosen_by([name, key]: [&str; 2], client: &mut Connection) -> RedisResult<BTr
 fn a_waiting_client_comes_before_later_commands() -> RedisResult<()> {
     let cluster = Cluster::start(1, &[]);
     let url = cluster.url(0);
-    let (mut worker, mut producer) = (connect(&url)?, connect(&url)?);
+    let mut worker = connect(&url)?;
+    let mut producer = connect(&url)?;
     for later in ["LLEN", "DEL", "EXISTS"] {
         worker.send_packed_command(&cmd("BLPOP").arg("jobs").arg(0).get_packed_command())?;
         let waits = || Info::ask(&url).ok().filter(|info| info.number("blocked_clients") == 1);

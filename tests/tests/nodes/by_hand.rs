@@ -77,7 +77,8 @@ impl Drop for Terminals {
 
 #[test]
 fn one_node_stops_and_starts_while_the_others_stay_as_they_are() {
-    let (mut terminals, port) = (Terminals::new("failure"), ports_in_a_row(3));
+    let mut terminals = Terminals::new("failure");
+    let port = ports_in_a_row(3);
     terminals.open(&format!("cluster start --first-port {port}"), "Ctrl-C");
     let log = |node: u32| terminals.folder.join(format!("data/cluster/node{node}.log"));
     let has_handed_over =
@@ -106,7 +107,8 @@ fn one_node_stops_and_starts_while_the_others_stay_as_they_are() {
 
 #[test]
 fn a_command_for_a_stopped_node_names_the_others() {
-    let (terminals, port) = (Terminals::new("hints"), ports_in_a_row(3));
+    let terminals = Terminals::new("hints");
+    let port = ports_in_a_row(3);
     terminals.run(&format!("cluster start --detach --first-port {port}")).unwrap();
     terminals.run("cluster stop 1 --kill").unwrap();
     let hint =
@@ -123,7 +125,8 @@ fn a_command_for_a_stopped_node_names_the_others() {
 
 #[test]
 fn a_node_that_starts_with_other_variables_is_noticed() {
-    let (terminals, port) = (Terminals::new("variables"), ports_in_a_row(3));
+    let terminals = Terminals::new("variables");
+    let port = ports_in_a_row(3);
     let run = |line: &str, variables: &[(&str, &str)]| {
         let output = terminals.command(line).envs(variables.iter().copied()).output().unwrap();
         (
@@ -144,7 +147,8 @@ fn a_node_that_starts_with_other_variables_is_noticed() {
 
 #[test]
 fn a_wrong_number_starts_and_stops_nothing() {
-    let (terminals, port) = (Terminals::new("numbers"), ports_in_a_row(1));
+    let terminals = Terminals::new("numbers");
+    let port = ports_in_a_row(1);
     let start = format!("cluster start --first-port {port}");
     assert!(terminals.run(&format!("{start} 3")).unwrap_err().contains("a count with --nodes"));
     assert!(!terminals.folder.join("data").exists());
@@ -157,7 +161,8 @@ fn a_wrong_number_starts_and_stops_nothing() {
 
 #[test]
 fn a_scratch_node_has_its_own_ports_and_keys() {
-    let (mut terminals, port) = (Terminals::new("scratch"), ports_in_a_row(2));
+    let mut terminals = Terminals::new("scratch");
+    let port = ports_in_a_row(2);
     let scratch = port + 1;
     terminals.run(&format!("cluster start --nodes 1 --first-port {port} --detach")).unwrap();
     terminals.open(&format!("serve --first-port {scratch}"), "is ready");

@@ -20,11 +20,13 @@ fn subscribers_of_all_nodes_hear_all_messages_even_if_a_leader_dies() {
     let channels: Vec<String> = (0..16).map(|number| format!("news{number}")).collect();
     let mut connections = [connect(&cluster, 0), connect(&cluster, 1)];
     let [one, other] = &mut connections;
-    let (mut one, mut other) = (one.as_pubsub(), other.as_pubsub());
+    let mut one = one.as_pubsub();
+    let mut other = other.as_pubsub();
     one.subscribe(&channels).expect("SUBSCRIBE works");
     other.psubscribe("news*").expect("PSUBSCRIBE works");
     let mut publisher = connect(&cluster, 0);
-    let (mut number, mut last) = (0, [BTreeMap::new(), BTreeMap::new()]);
+    let mut number = 0;
+    let mut last = [BTreeMap::new(), BTreeMap::new()];
     for killed in [false, true] {
         // A leader may take its latest messages with it, so the first pass reads all of them.
         if killed {

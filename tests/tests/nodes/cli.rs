@@ -116,7 +116,8 @@ fn servers_by_number(cluster: &Cluster, arguments: &[&str]) {
     assert!(said.contains("Total Servers: 3\nSharding: Enabled (Consistent Hashing)\n"), "{said}");
     assert!(said.contains("Retry Policy: 3 retries with 0.5s delay\n"), "{said}");
     for at in 0..3 {
-        let (number, port) = (at + 1, cluster.lines_address(at).port());
+        let number = at + 1;
+        let port = cluster.lines_address(at).port();
         let title = format!(
             "{narrow}\nServer {number} (Port {port})\n{narrow}\n✓ SUCCESS (Server {number})\n  Keys ("
         );
@@ -217,7 +218,8 @@ fn unknown_flags_are_named_and_a_closed_pipe_is_no_panic() {
 
 /// The sorted commands of a saved file, each with its keyspace.
 fn saved(mut file: &[u8]) -> Vec<String> {
-    let (mut commands, mut keyspace) = (Vec::new(), String::new());
+    let mut commands = Vec::new();
+    let mut keyspace = String::new();
     while !file.is_empty() {
         let (answer, used) = Answer::parse(file).expect("it is RESP").expect("it is whole");
         file = &file[used..];
@@ -235,8 +237,10 @@ fn saved(mut file: &[u8]) -> Vec<String> {
 
 #[test]
 fn saved_keys_can_be_loaded_elsewhere() {
-    let (first, second) = (Cluster::start(3, SEVERAL), Cluster::start(1, &["--partitions", "3"]));
-    let (from, to) = (first.address(1).port().to_string(), second.address(0).port().to_string());
+    let first = Cluster::start(3, SEVERAL);
+    let second = Cluster::start(1, &["--partitions", "3"]);
+    let from = first.address(1).port().to_string();
+    let to = second.address(0).port().to_string();
     let mut lines =
         "set {soon} gone px 1\nset {later} kept ex 1000\nset \"\\x00\\r\\n\\xff\" \"\\xfe\\n\"\n"
             .to_owned();
@@ -267,7 +271,8 @@ fn saved_keys_can_be_loaded_elsewhere() {
 
 #[test]
 fn saved_collections_keep_their_elements_and_deadlines() {
-    let (first, second) = (Cluster::start(1, &[]), Cluster::start(1, &["--partitions", "3"]));
+    let first = Cluster::start(1, &[]);
+    let second = Cluster::start(1, &["--partitions", "3"]);
     let ports = [&first, &second].map(|cluster| cluster.address(0).port());
     let each = |text: &dyn Fn(u32) -> String| (0..2_500).map(text).collect::<String>();
     let members = each(&|at| format!(" {at}"));
@@ -312,7 +317,8 @@ fn saved_collections_keep_their_elements_and_deadlines() {
 
 #[test]
 fn saved_streams_keep_their_groups_and_pending_entries() {
-    let (first, second) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+    let first = Cluster::start(1, &[]);
+    let second = Cluster::start(1, &[]);
     let ports = [&first, &second].map(|cluster| cluster.address(0).port());
     // Two pending entries are gone: one is trimmed, and one is deleted.
     let lines = "flushall\nxadd s 1 a 1\nxadd s 2 a 2 b 3\nxadd s 3 a 4\nxadd s 4 a 5\nxadd s 5 a 6\n\

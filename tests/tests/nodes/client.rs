@@ -108,7 +108,8 @@ fn acknowledged_writes_survive_a_kill_and_doubtful_ones_are_reported() {
         cluster.restart(0);
         progress(&mut told).await;
         drop(told);
-        let (mut acknowledged, mut doubtful) = (0, 0);
+        let mut acknowledged = 0;
+        let mut doubtful = 0;
         for writer in writers {
             for (key, written) in writer.await.expect("no writer panics") {
                 let value = client.get(key.as_str()).await.expect("it can be read");

@@ -249,7 +249,8 @@ fn bytes_are_answered_as_redis_does(cluster: &Cluster) {
     ];
     for (sent, expected) in table {
         let got = raw(cluster, sent);
-        let (sent, text) = (String::from_utf8_lossy(sent), String::from_utf8_lossy(&got));
+        let sent = String::from_utf8_lossy(sent);
+        let text = String::from_utf8_lossy(&got);
         assert_eq!(got, expected, "{sent:?} was answered by {text:?}");
     }
 }

@@ -35,7 +35,8 @@ fn undeclared_keys_of_a_queue_survive_growth_whether_its_prefix_is_colocated_or_
 
     let get = |path| http::get(cluster.http_address(0), path).json();
     let commands = || {
-        let (stats, home) = (get("/stats"), get("/nodes/jobs:1"));
+        let stats = get("/stats");
+        let home = get("/nodes/jobs:1");
         let own = stats["leads"].as_array()?.iter().find(|it| it["partition"] == home["partition"]);
         own?["commands"].as_u64()
     };

@@ -243,7 +243,8 @@ fn a_removed_node_is_refused_and_its_number_can_be_reused() {
 
 #[test]
 fn a_node_of_another_cluster_with_the_same_settings_is_refused() {
-    let (mut own, other) = (Cluster::start(2, &[]), Cluster::start(2, &[]));
+    let mut own = Cluster::start(2, &[]);
+    let other = Cluster::start(2, &[]);
     let third = own.join(&[]);
     ring::settled(&own, 0);
     let epoch = ring::settled(&other, 0).epoch();

@@ -48,13 +48,15 @@ fn compression_halves_the_bytes_of_json_and_is_each_nodes_choice() {
     let leader = leader(&cluster);
     assert_ne!(leader, plain);
     let before = [leader, plain].map(sent);
-    let (mut client, mut bytes) = (connect(&cluster.url(plain)).unwrap(), 0);
+    let mut client = connect(&cluster.url(plain)).unwrap();
+    let mut bytes = 0;
     for number in 0..100 {
         client.set::<_, _, ()>(number, document(number)).unwrap();
         bytes += document(number).len();
     }
     assert_eq!(cmd("WAIT").arg(2).arg(0).query(&mut client), Ok(2));
-    let (replicated, forwarded) = ((sent(leader) - before[0]) / 2, sent(plain) - before[1]);
+    let replicated = (sent(leader) - before[0]) / 2;
+    let forwarded = sent(plain) - before[1];
     println!("{bytes} bytes of values take {forwarded} plain and {replicated} compressed");
     assert!(forwarded > bytes && 2 * replicated < bytes);
     let noise: Vec<u8> =

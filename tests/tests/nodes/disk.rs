@@ -42,7 +42,8 @@ impl Disk for Memory {
     }
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut files = self.files();
-        let (content, from) = (files.entry(file).or_default(), offset as usize);
+        let content = files.entry(file).or_default();
+        let from = offset as usize;
         content.resize(content.len().max(from + bytes.len()), 0);
         content[from..from + bytes.len()].copy_from_slice(bytes);
         let used: usize = files.values().map(Vec::len).sum();
@@ -142,7 +143,8 @@ fn small_writes_replace_zeros_that_readers_and_restarts_leave_out() {
     let size = || fs::metadata(&segment).expect("the log is there").len();
     let mut connection = connect(&cluster.url(0)).expect("the node serves");
     // A value that ends with zeros is no padding.
-    let (value, mut sizes) = ([0_u8; 1_000], BTreeSet::new());
+    let value = [0_u8; 1_000];
+    let mut sizes = BTreeSet::new();
     for key in 0..300 {
         connection.set::<_, _, ()>(key, &value[..]).expect("the node serves");
         sizes.insert(size());

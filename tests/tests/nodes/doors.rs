@@ -408,7 +408,8 @@ fn a_history_through_all_doors_is_linearizable_while_a_node_is_killed() {
     let count = operations();
     std::thread::scope(|scope| {
         for worker in 0..WORKERS {
-            let (recorder, places) = (&recorder, &places);
+            let recorder = &recorder;
+            let places = &places;
             scope.spawn(move || recorder.work(worker, places, count));
         }
         recorder.until_done(count / 3);

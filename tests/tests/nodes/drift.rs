@@ -49,7 +49,8 @@ fn first_event(cluster: &Cluster, token: &str) -> String {
 
 #[test]
 fn a_node_with_other_secrets_is_named_and_clients_get_no_fingerprint() {
-    let (flags, login) = ([SECRET, "--password=new", "--metrics-token=t"], ["--password=new"]);
+    let flags = [SECRET, "--password=new", "--metrics-token=t"];
+    let login = ["--password=new"];
     let mut cluster = Cluster::start(3, &flags);
     let said = await_status(&cluster, 0, &login, 0, "no problems");
     assert!(!said.contains("differ"), "{said}");

@@ -49,7 +49,8 @@ fn a_cluster_keeps_its_keys_with_more_engines_and_with_fewer() {
             cluster.kill(at);
         }
         for at in all {
-            let (node, engines) = ((at + 1).to_string(), engines.to_string());
+            let node = (at + 1).to_string();
+            let engines = engines.to_string();
             cluster.set_arguments(at, &["--node-num", &node, "--engines", &engines]);
             cluster.restart(at);
         }
@@ -67,7 +68,8 @@ fn an_interrupted_change_loses_nothing_whichever_number_comes_next() {
     ring::settled(&cluster, 0);
     count(&cluster, 0, 1, 3);
     let dir = cluster.data_dir(0);
-    let (old, new) = (dir.with_extension("old"), dir.with_extension("new"));
+    let old = dir.with_extension("old");
+    let new = dir.with_extension("new");
     cluster.kill(0);
     copy(&dir, &old);
     cluster.set_arguments(0, &["--engines", "2"]);

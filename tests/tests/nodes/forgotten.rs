@@ -52,7 +52,8 @@ fn a_refused_change_of_engines_rewrites_nothing() {
     cluster.kill(1);
     let folder = cluster.data_dir(1);
     let files = || ["node.toml", "engine-0"].map(|it| folder.join(it).metadata().unwrap().ino());
-    let (before, peer) = (files(), cluster.nodes_address(0).to_string());
+    let before = files();
+    let peer = cluster.nodes_address(0).to_string();
     cluster.set_arguments(1, &["--node-num=2", "--peers", &peer, "--engines=2"]);
     let said = cluster.refusal(1);
     assert!(said.contains("setting engines: this node has 2"), "{said}");
@@ -65,7 +66,8 @@ fn a_refused_change_of_engines_rewrites_nothing() {
 #[test]
 fn a_local_cluster_takes_new_flags_or_refuses_them() {
     let mut cluster = Launched::start(1);
-    let (folder, port) = (cluster.directory().to_owned(), ports_in_a_row(2));
+    let folder = cluster.directory().to_owned();
+    let port = ports_in_a_row(2);
     let start = |flags: &str| run(&format!("cluster start --detach {flags} --data-dir"), &folder);
     let moved = format!("--fsync never --first-port {port}");
     let said = start(&moved).unwrap();
@@ -91,7 +93,8 @@ fn a_local_cluster_takes_new_flags_or_refuses_them() {
 #[test]
 fn the_client_names_flags_without_effect() {
     let cluster = Cluster::start_steady(1, &[]);
-    let (port, file) = (cluster.address(0).port(), cluster.log_path(0).with_extension("resp"));
+    let port = cluster.address(0).port();
+    let file = cluster.log_path(0).with_extension("resp");
     let said = run(&format!("cli -p {port} -n 3 --pattern a* --save"), &file).unwrap();
     assert!(said.contains("ignores -n") && said.contains("ignores --pattern"), "{said}");
     let said = run(&format!("cli -p {port} --pattern a* --load"), &file).unwrap();

@@ -64,7 +64,8 @@ fn loose_trimming_spares_only_small_entries() {
 #[test]
 fn a_backup_outlasts_the_eviction_of_its_keys() {
     let (cluster, mut writer) = start(&["--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru"]);
-    let (mut reader, value) = (open(&cluster), "x".repeat(50_000));
+    let mut reader = open(&cluster);
+    let value = "x".repeat(50_000);
     for key in 0..200 {
         ask::<()>(&mut writer, &["SET", &key.to_string(), &value]);
         if key == 60 {

@@ -93,10 +93,13 @@ async fn batches_and_scans(client: &mut KvClient<Channel>) {
 
     let scan = ScanRequest { prefix: b"scan:".into(), page: 7, cursor: 0 };
     let mut pages = client.scan(scan).await.expect("the node answers").into_inner();
-    let (mut found, mut count, mut last) = (Vec::new(), 0, 1);
+    let mut found = Vec::new();
+    let mut count = 0;
+    let mut last = 1;
     while let Some(page) = pages.message().await.expect("pages go on") {
         found.extend(page.keys);
-        (count, last) = (count + 1, page.cursor);
+        count += 1;
+        last = page.cursor;
     }
     found.sort_unstable();
     found.dedup();

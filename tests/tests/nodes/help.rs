@@ -52,8 +52,8 @@ fn help_explains_subcommands_commands_and_settings() {
 #[test]
 fn both_prompts_answer_help() {
     let cluster = Cluster::start(1, &[]);
-    let (port, lines) =
-        (cluster.address(0).port().to_string(), cluster.lines_address(0).to_string());
+    let port = cluster.address(0).port().to_string();
+    let lines = cluster.lines_address(0).to_string();
     for arguments in [["-p", &port], ["--servers", &lines]] {
         let (said, well) = session(&arguments, "help\nhelp set\nHELP hget\n");
         for part in ["@hash", "set key value", "hget key field\n"] {

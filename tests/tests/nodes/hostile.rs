@@ -35,7 +35,8 @@ fn until_closed(address: SocketAddr, says: &[u8]) -> Vec<u8> {
 fn bystander(url: &str, long: Duration) -> Duration {
     let client = redis::Client::open(url).expect("the address is well formed");
     let mut redis = client.get_connection().expect("the node takes connections");
-    let (begun, mut longest) = (Instant::now(), Duration::ZERO);
+    let begun = Instant::now();
+    let mut longest = Duration::ZERO;
     while begun.elapsed() < long {
         let asked = Instant::now();
         redis.set::<_, _, ()>("bystander", 1).expect("it is served");
@@ -52,7 +53,8 @@ fn stays_connected(http: SocketAddr) {
     for pause in [0, 4] {
         std::thread::park_timeout(Duration::from_secs(pause));
         stream.write_all(b"GET /get/none HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("it is open");
-        let (mut answer, mut bytes) = (Vec::new(), [0; 1024]);
+        let mut answer = Vec::new();
+        let mut bytes = [0; 1024];
         while !answer.ends_with(b"}") {
             let count = stream.read(&mut bytes).expect("it is answered");
             assert!(count > 0, "the connection is closed");
@@ -65,8 +67,10 @@ fn stays_connected(http: SocketAddr) {
 #[test]
 fn slow_and_silent_clients_are_disconnected() {
     let cluster = Cluster::start(1, &["--client-timeout", "2"]);
-    let (redis, lines) = (cluster.address(0), cluster.lines_address(0));
-    let (http, grpc) = (cluster.http_address(0), cluster.grpc_address(0));
+    let redis = cluster.address(0);
+    let lines = cluster.lines_address(0);
+    let http = cluster.http_address(0);
+    let grpc = cluster.grpc_address(0);
     let in_cluster_mode = cluster.cluster_address(0);
     std::thread::scope(|scope| {
         let cases: [(&str, SocketAddr, &[u8]); 11] = [

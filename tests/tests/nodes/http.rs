@@ -28,7 +28,8 @@ fn the_examples_get_the_documented_answers() {
         let response = request(address, method, path, &[JSON], body.as_bytes());
         let (status, body) = example.answer.split_once(' ').expect("a code stands before a body");
         let expected = serde_json::from_str(body).expect("a body is JSON");
-        let (line, answer) = (example.line, response.json());
+        let line = example.line;
+        let answer = response.json();
         assert_eq!(response.status.to_string(), status, "d.txt:{line}: {answer}");
         assert!(matches(&answer, &expected), "d.txt:{line}: {answer}");
     }
@@ -45,7 +46,8 @@ fn the_examples_get_the_documented_answers() {
 
 fn a_write_names_its_acknowledgement_level(cluster: &Cluster) {
     for (level, status) in [("all", 200), ("local", 200), ("some", 400)] {
-        let (path, body) = (format!("/put?ack={level}"), br#"{"key": "level", "value": 1}"#);
+        let path = format!("/put?ack={level}");
+        let body = br#"{"key": "level", "value": 1}"#;
         let response = request(cluster.http_address(0), "POST", &path, &[JSON], body);
         assert_eq!(response.status, status, "{response:?}");
     }
@@ -119,7 +121,8 @@ fn all_are_known(cluster: &Cluster) {
 }
 
 fn keys_of_any_bytes(cluster: &Cluster) {
-    let (one, two) = (cluster.http_address(0), cluster.http_address(1));
+    let one = cluster.http_address(0);
+    let two = cluster.http_address(1);
     let client = redis::Client::open(cluster.url(2)).expect("the address is well formed");
     let mut redis = client.get_connection().expect("the node takes connections");
     let set = |redis: &mut redis::Connection, key: &[u8], value: &[u8]| {
@@ -159,7 +162,8 @@ fn pages_hold_every_key(cluster: &Cluster) {
     for number in 0..50 {
         put(address, &format!("page:{number:02}"), &json!(number));
     }
-    let (mut found, mut cursor) = (Vec::new(), Value::Null);
+    let mut found = Vec::new();
+    let mut cursor = Value::Null;
     loop {
         let from = cursor.as_str().map_or(String::new(), |cursor| format!("&cursor={cursor}"));
         let page = get(address, &format!("/keys?prefix=page:&count=7{from}")).json();
@@ -270,7 +274,9 @@ fn metrics_are_well_formed(cluster: &Cluster) {
     assert_eq!(response.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
     let text = String::from_utf8(response.body).expect("it is text");
     let ends = ["_bucket", "_sum", "_count"];
-    let (mut helped, mut typed, mut seen) = (Vec::new(), Vec::new(), Vec::new());
+    let mut helped = Vec::new();
+    let mut typed = Vec::new();
+    let mut seen = Vec::new();
     for line in text.lines() {
         if let Some(rest) = line.strip_prefix("# HELP ") {
             let (name, help) = rest.split_once(' ').expect("help stands behind a name");

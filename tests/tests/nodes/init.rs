@@ -57,7 +57,8 @@ impl Operator {
 
     /// All files of the cluster's folder, by their paths in it.
     fn files(&self) -> Pairs {
-        let (mut files, mut folders) = (Pairs::new(), vec![self.path("")]);
+        let mut files = Pairs::new();
+        let mut folders = vec![self.path("")];
         while let Some(folder) = folders.pop() {
             for path in fs::read_dir(folder).into_iter().flatten().map(|it| it.unwrap().path()) {
                 let name = path.strip_prefix(self.path("")).unwrap().to_str().unwrap().to_owned();

@@ -210,7 +210,8 @@ impl Site {
 #[test]
 fn each_door_shows_a_document_with_its_own_digits() {
     let cluster = Cluster::start(1, &[]);
-    let (http, client) = (cluster.http_address(0), &mut client(&cluster, 0));
+    let http = cluster.http_address(0);
+    let client = &mut client(&cluster, 0);
     let deep = format!("{}{}", "[".repeat(127), "]".repeat(127));
     let huge = format!("[{0},{0}]", large());
     for (name, text) in [("small", SMALL), ("deep", &deep), ("huge", &huge)] {

@@ -50,7 +50,8 @@ impl Pager {
         let untouched = self.ahead().filter(|name| !name.ends_with('+'));
         let chosen: Vec<_> = untouched.take(2).cloned().collect();
         let [deleted, expiring] = &chosen[..] else { return };
-        let (created, connection) = (format!("{deleted}+"), &mut self.connection);
+        let created = format!("{deleted}+");
+        let connection = &mut self.connection;
         ask::<()>(connection, &Cmd::sadd(&created, 1));
         ask::<()>(connection, &Cmd::del(deleted));
         ask::<()>(connection, &Cmd::pexpire(expiring, 1));
@@ -137,7 +138,8 @@ fn node_with_few_keys() -> Cluster {
 #[test]
 fn http_pages_by_bounds_with_the_rights_of_scan() {
     let cluster = node_with_few_keys();
-    let (address, last) = (cluster.http_address(0), json!({"percent": "%FF"}));
+    let address = cluster.http_address(0);
+    let last = json!({"percent": "%FF"});
     let range = |query| get(address, &format!("/keys/range?{query}"));
     for (query, keys, next) in [
         ("", json!(["", "a", "a b", "b", "c", last]), json!(null)),

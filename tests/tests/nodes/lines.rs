@@ -58,7 +58,8 @@ fn the_examples_get_the_documented_answers() {
             {
                 answer["ttl"] = set.into();
             }
-            let (line, asked) = (example.line, example.asked);
+            let line = example.line;
+            let asked = example.asked;
             assert!(matches(&answer, &expected), "{file}:{line}: {asked}: {answer}");
         }
     }
@@ -196,7 +197,8 @@ fn a_secondary_serves_reads_after_readonly_while_its_data_is_fresh() {
     assert_eq!(client.ask(r#"{"command": "READONLY"}"#)["max_staleness_ms"], 1500);
     cluster.kill(third);
     cluster.kill(primary);
-    let (alone_since, bound) = (Instant::now(), Duration::from_millis(1_500));
+    let alone_since = Instant::now();
+    let bound = Duration::from_millis(1_500);
     until("the copy is too old", || (alone_since.elapsed() > bound).then_some(()));
     let stream = client.reader.get_mut();
     stream.set_read_timeout(Some(bound)).unwrap();
@@ -245,7 +247,8 @@ fn a_reply_names_no_server_whose_death_its_node_has_noticed() {
     let dead = server_at(&mut Client::new(cluster.lines_address(0)));
     let other = (dead + 1) % 3;
     let mut client = Client::new(cluster.lines_address(other));
-    let (warning, node) = ("no heartbeats from a node", format!("node={}", dead + 1));
+    let warning = "no heartbeats from a node";
+    let node = format!("node={}", dead + 1);
     let warnings = |cluster: &Cluster| {
         cluster.log(other).lines().filter(|it| it.contains(warning) && it.contains(&node)).count()
     };

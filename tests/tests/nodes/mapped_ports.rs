@@ -18,7 +18,8 @@ fn forward(target: SocketAddr, named: SocketAddr, here: u16) -> u16 {
     let ports = [named.port(), here].map(|port| format!(":{port}").into_bytes());
     spawn(move || {
         for client in listener.incoming().flatten() {
-            let (server, ports) = (TcpStream::connect(target).unwrap(), ports.clone());
+            let server = TcpStream::connect(target).unwrap();
+            let ports = ports.clone();
             let [mut from, mut to] = [&client, &server].map(|it| it.try_clone().unwrap());
             spawn(move || io::copy(&mut from, &mut to));
             spawn(move || relay(server, client, &ports));
@@ -67,8 +68,10 @@ fn lose_a_key(cluster: &Cluster) -> String {
 
 #[test]
 fn a_port_that_is_not_forwarded_is_named_and_can_be_given() {
-    let (cluster, closed) = (Cluster::start_steady(1, &["--retention-s=1h"]), free_port());
-    let (restore, inner) = (lose_a_key(&cluster), cluster.http_address(0));
+    let cluster = Cluster::start_steady(1, &["--retention-s=1h"]);
+    let closed = free_port();
+    let restore = lose_a_key(&cluster);
+    let inner = cluster.http_address(0);
     let [port, http] = [cluster.address(0), inner].map(|it| forward(it, inner, closed));
     let missing = format!("HTTP port {closed}");
     check(&format!("health --port {port}"), &[&missing]);

@@ -29,7 +29,8 @@ fn greedy(cluster: &Cluster, at: usize) -> TcpStream {
 #[test]
 fn the_memory_of_removed_keys_returns_to_the_system() {
     let cluster = Cluster::start(1, &["--fsync", "never"]);
-    let (mut client, value) = (connect(&cluster, 0), "x".repeat(VALUE));
+    let mut client = connect(&cluster, 0);
+    let value = "x".repeat(VALUE);
     for key in 0..COUNT {
         client.set::<_, _, ()>(key, &value).expect("SET works");
     }
@@ -95,7 +96,8 @@ fn a_start_with_accept_loss_does_not_hold_the_whole_log() {
     let data = std::env::temp_dir().join(format!("driftless-long-log-{}", std::process::id()));
     std::fs::create_dir_all(&data).expect("there is room");
     let cluster = Cluster::start_on(Some(&data), 1, &["--fsync", "never"]);
-    let (mut client, value) = (connect(&cluster, 0), "x".repeat(VALUE));
+    let mut client = connect(&cluster, 0);
+    let value = "x".repeat(VALUE);
     for _ in 0..COUNT / 2 {
         client.set::<_, _, ()>("key", &value).expect("SET works");
     }

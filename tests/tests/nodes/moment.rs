@@ -75,8 +75,8 @@ fn a_backup_during_transfers_restores_a_state_that_existed() {
     let file = source.data_dir(0).with_extension("backup");
     let filler: Vec<_> = (0..3_000).map(|number| (format!("filler:{number}"), number)).collect();
     open(&source, 0).mset::<_, _, ()>(&filler).unwrap();
-    let (steps, is_over) =
-        (&[const { AtomicU64::new(0) }; TELLERS as usize], &AtomicBool::new(false));
+    let steps = &[const { AtomicU64::new(0) }; TELLERS as usize];
+    let is_over = &AtomicBool::new(false);
     let done = || steps.each_ref().map(|steps| steps.load(Ordering::SeqCst));
     let (before, saved) = std::thread::scope(|scope| {
         for teller in 0..TELLERS {

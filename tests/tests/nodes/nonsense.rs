@@ -34,8 +34,10 @@ struct Bystander {
 
 impl Bystander {
     fn start(url: String) -> Self {
-        let (served, done) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
-        let (count, end) = (served.clone(), done.clone());
+        let served = Arc::new(AtomicU64::new(0));
+        let done = Arc::new(AtomicBool::new(false));
+        let count = served.clone();
+        let end = done.clone();
         let thread = std::thread::spawn(move || {
             let mut client = connect(&url).expect("the node takes connections");
             while !end.load(Ordering::Acquire) {

@@ -84,7 +84,8 @@ fn each_server_has_one_section_under_its_node_number() {
 /// port 0, as if it were behind a port mapping.
 fn unreliable_server() -> (SocketAddr, Receiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, (tell, told)) = (listener.local_addr().unwrap(), channel());
+    let address = listener.local_addr().unwrap();
+    let (tell, told) = channel();
     let member = |id, port| json!({"id": id, "host": "127.0.0.1", "port": port, "alive": true});
     let servers = [member(1, 0), member(2, address.port())];
     let reply = json!({"status": "success", "server_id": 1, "servers": servers});

@@ -90,7 +90,8 @@ pub(crate) fn replay(path: &Path, flags: &[&str]) -> (i32, String) {
 
 fn blocks_of(file: &Path) -> Vec<Vec<u8>> {
     let bytes = fs::read(file).unwrap();
-    let (mut blocks, mut block) = (Blocks::open(bytes.as_slice()).unwrap(), Vec::new());
+    let mut blocks = Blocks::open(bytes.as_slice()).unwrap();
+    let mut block = Vec::new();
     std::iter::from_fn(|| blocks.read(&mut block).unwrap().then(|| block.clone())).collect()
 }
 
@@ -180,7 +181,8 @@ fn a_replay_shows_the_commands_and_names_what_is_wrong_with_a_file() {
     assert!(said.contains("state of n1: p1 "), "{said}");
 
     let file = folder.join("node1-run1/engine0.recording");
-    let (whole, mut blocks) = (fs::read(&file).unwrap(), blocks_of(&file));
+    let whole = fs::read(&file).unwrap();
+    let mut blocks = blocks_of(&file);
     let check = |bytes: &[u8], wanted_code: i32, wanted: &[&str]| {
         fs::write(&file, bytes).unwrap();
         let (code, said) = replay(&folder, &[]);

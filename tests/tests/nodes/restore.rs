@@ -44,7 +44,8 @@ pub(crate) fn expect((code, said): (i32, String), expected: i32, parts: &[&str])
 fn time_of_flush(cluster: &Cluster) -> String {
     let (_, said) = run(cluster, &["status"], "");
     let time_after = |text| said.rsplit_once(text).expect(&said).1[..24].to_owned();
-    let (flush, reach) = (time_after("FLUSHALL at "), time_after(", to "));
+    let flush = time_after("FLUSHALL at ");
+    let reach = time_after(", to ");
     assert!(parse(&reach).unwrap() < parse(&flush).unwrap(), "{said}");
     flush
 }
@@ -59,12 +60,15 @@ fn one_command_undoes_a_flush_while_clients_write() {
         fill.set(key, key);
     }
     fill.exec(&mut client(&cluster, 0)).unwrap();
-    let (stop, flushed) = (AtomicBool::new(false), AtomicBool::new(false));
+    let stop = AtomicBool::new(false);
+    let flushed = AtomicBool::new(false);
     let count = AtomicU64::new(0);
     // Each writer overwrites old keys once the flush is over, so it races with the restore.
     let write = |at: usize| {
-        let (mut client, mut keys) = (client(&cluster, at), old.iter().skip(at).step_by(10));
-        let (mut added, mut overwritten) = (Vec::new(), Vec::new());
+        let mut client = client(&cluster, at);
+        let mut keys = old.iter().skip(at).step_by(10);
+        let mut added = Vec::new();
+        let mut overwritten = Vec::new();
         while !stop.load(Ordering::SeqCst) {
             let key = format!("new:{}", count.fetch_add(1, Ordering::SeqCst));
             client.set::<_, _, ()>(&key, &key).unwrap();
@@ -166,7 +170,8 @@ fn a_restore_changes_only_what_it_has_shown_and_was_allowed() {
 #[test]
 fn a_restore_into_a_full_cache_fails() {
     let cluster = Cluster::start_steady(1, &["--retention-s=1h"]);
-    let (mut client, mut fill) = (client(&cluster, 0), pipe());
+    let mut client = client(&cluster, 0);
+    let mut fill = pipe();
     for number in 0..600 {
         fill.set(number, format!("{number:010000}"));
     }

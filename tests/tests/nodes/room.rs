@@ -49,7 +49,8 @@ fn problems(cluster: &Cluster) -> String {
 #[test]
 fn one_full_node_refuses_growing_writes_at_all_nodes_until_keys_are_deleted() {
     let cluster = Cluster::start(3, &["--partitions", "4", "--engines", "2", "--eventual", "2"]);
-    let (mut client, mut other) = (open(&cluster, 0), open(&cluster, 2));
+    let mut client = open(&cluster, 0);
+    let mut other = open(&cluster, 2);
     assert!(cluster.log(2).contains("derived the limit of memory"));
     run(&mut client, "MULTI");
     run(&mut client, "SET queued 1");
@@ -112,7 +113,8 @@ fn eventual_keys_count_and_every_door_tells_that_the_node_is_full() {
 #[test]
 fn a_pipeline_of_short_commands_cannot_fill_a_node_many_times_over() {
     let cluster = Cluster::start(1, &["--maxmemory", "4mb"]);
-    let (mut client, mut pipeline) = (open(&cluster, 0), redis::pipe());
+    let mut client = open(&cluster, 0);
+    let mut pipeline = redis::pipe();
     // The bound rests on reports of the node's room, so the node must have made some.
     let is_full = || ask::<()>(&mut client, "SETRANGE probe 5000000 x").err();
     until("the node knows its room", is_full);
@@ -170,7 +172,8 @@ fn start_with_one_small_disk() -> Cluster {
 
 /// Writes 20 MB, of which the small disk holds a few.
 fn outgrow_small_disk(cluster: &Cluster) -> Connection {
-    let (mut client, value) = (open(cluster, 0), vec![b'x'; 20_000]);
+    let mut client = open(cluster, 0);
+    let value = vec![b'x'; 20_000];
     // On a busy machine, the other two may miss each other for a moment.
     (0..1_000).for_each(|key| until("writes go on", || client.set(key, value.as_slice()).ok()));
     let is_named = || problems(cluster).contains("the disk of node 1 is full: it falls behind");
@@ -229,7 +232,8 @@ fn deletes_reach_a_full_node_that_has_fallen_behind() {
 #[test]
 fn each_policy_evicts_the_keys_that_it_should() {
     let cluster = Cluster::start(1, &["--maxmemory", "256kb", "--fsync", "never"]);
-    let (mut client, value) = (open(&cluster, 0), "x".repeat(1_000));
+    let mut client = open(&cluster, 0);
+    let value = "x".repeat(1_000);
     for policy in driftless_core::room::Policy::NAMES {
         run(&mut client, "FLUSHALL");
         run(&mut client, &format!("CONFIG SET maxmemory-policy {policy}"));
@@ -271,7 +275,8 @@ fn each_policy_evicts_the_keys_that_it_should() {
 fn a_full_follower_makes_the_leader_evict_and_subscribers_hear_of_it() {
     let cluster = Cluster::start_steady(3, &[]);
     let leader = driftless_tests::info::leader(&cluster);
-    let (mut client, mut follower) = (open(&cluster, leader), open(&cluster, (leader + 1) % 3));
+    let mut client = open(&cluster, leader);
+    let mut follower = open(&cluster, (leader + 1) % 3);
     run(&mut client, "CONFIG SET notify-keyspace-events Ee");
     let mut listener = open(&cluster, 0);
     let mut listener = listener.as_pubsub();

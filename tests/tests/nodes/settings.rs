@@ -33,7 +33,8 @@ fn stream(address: SocketAddr) -> TcpStream {
 /// Sends PING to the port for Redis clients. The answer is empty if the node closes the connection.
 fn ping(address: SocketAddr) -> (TcpStream, String) {
     let mut stream = stream(address);
-    let (mut answer, mut bytes) = (Vec::new(), [0; 64]);
+    let mut answer = Vec::new();
+    let mut bytes = [0; 64];
     // The node may close the connection before the command arrives.
     let _ = stream.write_all(b"PING\r\n");
     while !answer.ends_with(b"\r\n") {

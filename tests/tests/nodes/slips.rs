@@ -201,7 +201,8 @@ fn a_first_start_that_has_crashed_still_founds() {
 #[test]
 fn the_logs_of_a_lone_node_are_of_use_without_its_identity() {
     let mut cluster = Cluster::start(1, &["--max-disk=4mb"]);
-    let (mut before, directory) = (client(&cluster, 0), cluster.data_dir(0));
+    let mut before = client(&cluster, 0);
+    let directory = cluster.data_dir(0);
     let has_snapshot = || {
         let mut files = fs::read_dir(directory.join("engine-0")).unwrap().flatten();
         files.any(|file| file.file_name().to_string_lossy().starts_with("snapshot-1-"))

@@ -19,7 +19,8 @@ const TAGGED: u64 = 3_000;
 #[test]
 fn the_routes_say_what_is_slow_and_what_is_large() {
     let cluster = Cluster::start(1, &["--partitions", "4", "--eventual", "8"]);
-    let (http, url) = (cluster.http_address(0), cluster.url(0));
+    let http = cluster.http_address(0);
+    let url = cluster.url(0);
     let mut client = until("the node serves", || connect(&url).ok());
     fill(&mut client);
     commands_are_counted(http);
@@ -110,7 +111,8 @@ fn a_sample_obeys_the_acl(http: SocketAddr, client: &mut Connection) {
         redis::cmd("ACL").arg("SETUSER").arg(rules).exec(client).unwrap();
     }
     let ask = |login: &str, query: &str| {
-        let (path, login) = (format!("/keys/largest?{query}"), format!("Bearer {login}"));
+        let path = format!("/keys/largest?{query}");
+        let login = format!("Bearer {login}");
         request(http, "GET", &path, &[("authorization", &login)], b"")
     };
     assert_eq!(ask("ann:a", "").status, 403);

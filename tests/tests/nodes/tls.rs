@@ -228,7 +228,8 @@ fn start(nodes: usize, arguments: &[String], more: &[&str]) -> Cluster {
 
 #[test]
 fn handshakes_that_time_out_are_logged_sparingly() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[]);
     let stall = |_| {
         let mut stream = TcpStream::connect(cluster.address(0)).expect("the door is open");
@@ -248,7 +249,8 @@ fn handshakes_that_time_out_are_logged_sparingly() {
 
 #[test]
 fn every_door_serves_clients_with_a_certificate() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
     let cluster = start(3, &arguments, &["--tls-clients", "require"]);
     let client = authority.client();
@@ -285,7 +287,8 @@ fn every_door_serves_clients_with_a_certificate() {
 #[test]
 fn subscribers_get_a_shared_message_through_tls() {
     for threads in IO_THREADS {
-        let (place, authority) = (Place::new(), Authority::new("ours"));
+        let place = Place::new();
+        let authority = Authority::new("ours");
         let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[threads]);
         let plain = config(&authority, None, "");
         let [mut publisher, mut subscribers @ ..] =
@@ -325,7 +328,8 @@ fn grpc(cluster: &Cluster, authority: &Authority, client: &Pair) {
 }
 
 fn command_line(cluster: &Cluster, place: &Place, client: &Pair) {
-    let (cert, key) = (place.write("me.pem", &client.cert), place.write("me.key", &client.key));
+    let cert = place.write("me.pem", &client.cert);
+    let key = place.write("me.key", &client.key);
     let ca = place.0.join("ca.pem").display().to_string();
     let port = cluster.address(1).port().to_string();
     let run = |arguments: &[&str]| {
@@ -356,7 +360,8 @@ fn command_line(cluster: &Cluster, place: &Place, client: &Pair) {
 
 #[test]
 fn a_node_joins_over_tls() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
     let mut cluster = start(1, &arguments, &[]);
     let new = cluster.join(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
@@ -370,7 +375,9 @@ fn a_node_joins_over_tls() {
 
 #[test]
 fn only_a_certificate_with_the_name_of_a_node_makes_a_node() {
-    let (place, elsewhere, authority) = (Place::new(), Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let elsewhere = Place::new();
+    let authority = Authority::new("ours");
     let mut ours = arguments(&place, &authority, &authority.node());
     ours.extend(["--tls-clients=require", "--tls-node-names=localhost"].map(str::to_owned));
     let cluster = start(2, &ours, &[]);
@@ -399,8 +406,9 @@ fn only_a_certificate_with_the_name_of_a_node_makes_a_node() {
 
 #[test]
 fn every_port_refuses_invalid_certificates() {
-    let (place, authority, stranger) =
-        (Place::new(), Authority::new("ours"), Authority::new("theirs"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
+    let stranger = Authority::new("theirs");
     let arguments = arguments(&place, &authority, &authority.node());
     let cluster = start(1, &arguments, &["--tls-clients", "require"]);
     let doors = [
@@ -458,7 +466,8 @@ fn answer_as(own: &Pair, listener: &TcpListener) -> io::Result<()> {
 
 #[test]
 fn a_node_refuses_peers_with_invalid_certificates() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
     for (own, alert) in [
         (Authority::new("theirs").node(), AlertDescription::UnknownCA),
@@ -500,8 +509,10 @@ fn shown(address: SocketAddr, config: &Arc<ClientConfig>) -> CertificateDer<'sta
 
 #[test]
 fn certificates_are_reloaded_and_slow_handshakes_time_out() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
-    let (old, new) = (authority.node(), authority.node());
+    let place = Place::new();
+    let authority = Authority::new("ours");
+    let old = authority.node();
+    let new = authority.node();
     let arguments = arguments(&place, &authority, &old);
     let cluster = start(1, &arguments, &[]);
     let config = config(&authority, None, "");
@@ -548,8 +559,10 @@ fn certificates_are_reloaded_and_slow_handshakes_time_out() {
 
 #[test]
 fn an_unusable_file_is_named_at_the_start() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
-    let (own, other) = (authority.node(), Authority::new("theirs").node());
+    let place = Place::new();
+    let authority = Authority::new("ours");
+    let own = authority.node();
+    let other = Authority::new("theirs").node();
     let good = ["cert", "key", "ca"].map(|name| place.0.join(format!("{name}.pem")));
     let arguments = arguments(&place, &authority, &own);
     let expired = authority.sign(&BOTH, 2_001);
@@ -589,13 +602,15 @@ fn an_unusable_file_is_named_at_the_start() {
 
 fn arguments_of(place: &Place, own: &Pair) -> Vec<String> {
     let path = |name: &str, text: &str| Path::new(&place.write(name, text)).display().to_string();
-    let (cert, key) = (path("old.pem", &own.cert), path("old.key", &own.key));
+    let cert = path("old.pem", &own.cert);
+    let key = path("old.key", &own.key);
     ["--tls-cert".to_owned(), cert, "--tls-key".to_owned(), key].to_vec()
 }
 
 #[test]
 fn operators_get_a_health_check_a_hint_and_the_expiry() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.sign(&BOTH, 2_100));
     let cluster = start(1, &arguments, &["--tls-clients", "require"]);
     let port = cluster.address(0).port().to_string();

@@ -12,7 +12,8 @@ use rustix::process::Signal;
 #[test]
 fn an_ordered_pipeline_gets_all_its_replies() {
     let flags = ["--partitions", "4", "--engines", "2", "--ordered-pipelines"];
-    let (cluster, mut pipeline) = (Cluster::start_steady(1, &flags), redis::pipe());
+    let cluster = Cluster::start_steady(1, &flags);
+    let mut pipeline = redis::pipe();
     for number in 0..50 {
         pipeline.set(number, 1).ignore().publish(number + 1, 1).ignore();
     }
@@ -36,13 +37,14 @@ fn status_names_stuck_locks_and_the_nodes_that_they_wait_for() {
     let cluster = Cluster::start(5, SEVERAL);
     settled(&cluster, 0);
     // The first three nodes keep the ring. Some partitions have two replicas on the others.
-    let (paused, asked) = ([0, 1], 2);
+    let paused = [0, 1];
+    let asked = 2;
     let problems = || get(cluster.http_address(asked), "/status").json()["problems"].to_string();
     assert!(!problems().contains("locked"));
 
     let script = "redis.call('SET', KEYS[1], 1) while true do redis.call('DBSIZE') end";
-    let (mut client, mut reader) =
-        (connect(&cluster.url(asked)).unwrap(), connect(&cluster.url(asked)).unwrap());
+    let mut client = connect(&cluster.url(asked)).unwrap();
+    let mut reader = connect(&cluster.url(asked)).unwrap();
     reader.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
     let request = redis::cmd("EVAL").arg(script).arg(1).arg("a").get_packed_command();
     let problems = until("the locks are stuck", || {

@@ -27,7 +27,8 @@ fn check(connection: &mut Connection, story: &[(&str, &str)]) {
 #[test]
 fn they_wake_waiting_clients_and_fail_transactions_that_watch() {
     let cluster = Cluster::start(3, &[]);
-    let (mut writer, mut watcher) = (open(&cluster, 0, 0), open(&cluster, 1, 1));
+    let mut writer = open(&cluster, 0, 0);
+    let mut watcher = open(&cluster, 1, 1);
     for line in ["MOVE jobs 1", "SWAPDB 1 0"] {
         let mut worker = open(&cluster, 2, 1);
         let waiting = std::thread::spawn(move || send(&mut worker, "BLPOP jobs 0"));

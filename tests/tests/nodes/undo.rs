@@ -67,11 +67,13 @@ fn history_from(cluster: &Cluster) -> WallTime {
 fn no_write_that_raced_a_flush_stays_missing() {
     for partitions in ["--partitions=1", "--partitions=16"] {
         let cluster = Cluster::start_steady(3, &[partitions]);
-        let (stop, count) = (AtomicBool::new(false), AtomicU64::new(0));
+        let stop = AtomicBool::new(false);
+        let count = AtomicU64::new(0);
         let write = |writer: usize| {
             let mut client = client(&cluster, writer % 3);
             while !stop.load(Ordering::SeqCst) {
-                let (key, mut pair) = (count.fetch_add(2, Ordering::SeqCst), pipe());
+                let key = count.fetch_add(2, Ordering::SeqCst);
+                let mut pair = pipe();
                 // Transactions may share their batch with the flush.
                 if writer.is_multiple_of(2) {
                     pair.atomic();
@@ -176,7 +178,8 @@ fn a_flush_is_undone_after_a_resharding_and_a_change_of_engines() {
 fn the_history_and_its_reach_outlast_a_change_of_engines() {
     let mut cluster = Cluster::start(1, &["--retention-s=1h", "--partitions=2"]);
     send(&cluster, "MSET a 1 b 2");
-    let (time, from) = (crate::until::mark().0.to_string(), history_from(&cluster));
+    let time = crate::until::mark().0.to_string();
+    let from = history_from(&cluster);
     send(&cluster, "DEL a b");
     // This deletes the old partitions, so that no new log takes their entries over.
     ring::change(&cluster, &["set", "partitions", "3"]);
@@ -280,8 +283,8 @@ fn status_counts_the_retained_files() {
     };
     until("status shows what the files take", || {
         let details = get(cluster.http_address(0), "/status").json()["details"][0].clone();
-        let (retained, total) =
-            (bytes_in("engine-0/retained"), details["disk_total_bytes"].as_u64()?);
+        let retained = bytes_in("engine-0/retained");
+        let total = details["disk_total_bytes"].as_u64()?;
         let said = run(&cluster, &["status"], "").1;
         let is_shown = said.contains(&format!("{} kB of 12 MB", total / 1_000))
             && said.contains(&format!("{} kB at node 1", retained / 1_000));

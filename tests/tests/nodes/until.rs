@@ -62,12 +62,15 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 fn the_time_of_a_flush_gives_every_write_before_it() {
     let mut cluster =
         Cluster::start_steady(3, &["--partitions=16", "--engines=2", "--retention-s=1h"]);
-    let (stop, count) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let count = AtomicU64::new(0);
     let write = |at: usize| {
-        let (mut client, mut written) = (client(&cluster, at), Vec::new());
+        let mut client = client(&cluster, at);
+        let mut written = Vec::new();
         while !stop.load(Ordering::Relaxed) {
             let number = count.fetch_add(1, Ordering::Relaxed);
-            let (key, sent) = (xxh3_64(&number.to_le_bytes()), clock::wall());
+            let key = xxh3_64(&number.to_le_bytes());
+            let sent = clock::wall();
             client.set_ex::<_, _, ()>(key, key, 3_600).unwrap();
             written.push((key, sent, clock::wall()));
         }
@@ -110,9 +113,11 @@ fn the_time_of_a_flush_gives_every_write_before_it() {
 fn retained_files_reach_back_as_far_as_the_disk_allows() {
     let limits = ["--max-disk=3mb", "--fsync=never"];
     let mut cluster = Cluster::start(1, &[&limits[..], &["--retention-s=1d"]].concat());
-    let (folder, mut times) = (cluster.data_dir(0).join("engine-0/retained"), Vec::new());
+    let folder = cluster.data_dir(0).join("engine-0/retained");
+    let mut times = Vec::new();
     // Each start begins a segment, so these are small.
-    let (first, mut has_kept) = (folder.join("segment-1.log"), false);
+    let first = folder.join("segment-1.log");
+    let mut has_kept = false;
     while !has_kept || first.exists() {
         assert!(times.len() < 40, "{:?}", files(&folder));
         let mut client = client(&cluster, 0);
@@ -243,7 +248,8 @@ fn the_first_write_after_a_delayed_message_and_a_failover_has_its_true_time() {
 fn no_time_gives_half_a_transaction() {
     let mut cluster = Cluster::start_steady(3, &["--partitions=4"]);
     let keys = ["a", "b", "c", "d"];
-    let (mut writer, mut transaction) = (client(&cluster, 0), redis::pipe());
+    let mut writer = client(&cluster, 0);
+    let mut transaction = redis::pipe();
     for key in keys {
         transaction.atomic().incr(key, 1);
     }

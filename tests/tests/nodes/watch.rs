@@ -167,7 +167,8 @@ fn changes_arrive_in_order_and_can_be_repeated_from_any_position() {
             let mut again =
                 Watching::begin(&cluster, at, keys(), &from).await.expect("the watch starts");
             send(&mut redis, "SET {w}last 1");
-            let (rest, mut last) = (&changes[5..], Vec::new());
+            let rest = &changes[5..];
+            let mut last = Vec::new();
             while last.last().is_none_or(|change: &Change| change.key != b"{w}last") {
                 last.extend(again.next().await);
             }
@@ -190,7 +191,8 @@ fn forgotten_positions_and_unwatched_partitions_are_refused() {
             begun.err().map(|status| status.code())
         };
         send(&mut redis, "SET a 1");
-        let (own, other) = (partition_of("a"), partition_of("a") % 16 + 1);
+        let own = partition_of("a");
+        let other = partition_of("a") % 16 + 1;
         assert_eq!(refused(b"a", own, 1).await, Some(Code::OutOfRange), "the history begins later");
         assert_eq!(refused(b"a", other, 1 << 20).await, Some(Code::InvalidArgument));
         assert_eq!(refused(b"a", 99, 1 << 20).await, Some(Code::InvalidArgument));

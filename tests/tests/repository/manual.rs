@@ -85,7 +85,8 @@ fn eventual_cell(spec: &'static Spec) -> String {
     let merging_with = |arguments: &[&str]| {
         let words = [spec.name, "1"].into_iter().chain(arguments.iter().copied());
         let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         match spec.merging_of(&buffer.compose(&mut bytes, &words)) {
             Merging::Nothing => "yes",
             Merging::Assign => "assigns",
@@ -120,7 +121,8 @@ const BEHIND: [&[&str]; 6] =
 fn is_valid(spec: &'static Spec, arguments: &[&str]) -> bool {
     let words = [spec.name, "1"].into_iter().chain(arguments.iter().copied());
     let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &words);
     spec.accepts(args.len()) && command::check(spec, &args).is_ok()
 }

@@ -30,11 +30,13 @@ struct Document {
 }
 
 fn documents() -> Vec<Document> {
-    let (mut found, mut folders) = (Vec::new(), vec![root()]);
+    let mut found = Vec::new();
+    let mut folders = vec![root()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).expect("a folder can be read") {
             let entry = entry.expect("an entry can be read");
-            let (path, name) = (entry.path(), entry.file_name());
+            let path = entry.path();
+            let name = entry.file_name();
             if entry.file_type().expect("an entry has a type").is_dir() {
                 folders.extend(SKIPPED.iter().all(|skipped| name != *skipped).then_some(path));
             } else if path.extension().is_some_and(|extension| extension == "md") {

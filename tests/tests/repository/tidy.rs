@@ -423,7 +423,9 @@ const OLD_TYPES: &[&str] =
 
 /// The words of a line. `GroupId` has the words `Group` and `Id`.
 fn words(line: &str) -> Vec<&str> {
-    let (bytes, mut words, mut start) = (line.as_bytes(), Vec::new(), 0);
+    let bytes = line.as_bytes();
+    let mut words = Vec::new();
+    let mut start = 0;
     for at in 0..=bytes.len() {
         let next = match if at < bytes.len() { bytes[at] } else { b' ' } {
             b'A'..=b'Z' if at > 0 && bytes[at - 1].is_ascii_lowercase() => at,

@@ -95,7 +95,8 @@ fn each_timeline_shows_that_it_reaches_its_state() {
     let lists = ["planted.txt", "src/planted/flaws.rs", "src/check/planted/scenarios.rs"];
     let witnesses = lists.map(|list| read(Path::new("sim").join(list))).concat();
     for path in scenario_files() {
-        let (name, text) = (name_of(&path), read(&path));
+        let name = name_of(&path);
+        let text = read(&path);
         let asserts = ["expect reached", "expect seen", " -> :"].map(|it| text.contains(it));
         assert!(
             !text.contains("cluster timeline")

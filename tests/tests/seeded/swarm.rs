@@ -39,7 +39,8 @@ fn play(Range { start, end }: Range<u64>) -> Vec<Outcome> {
     let next = Arc::new(AtomicU64::new(start));
     let (sender, receiver) = channel();
     for _ in 0..thread::available_parallelism().map_or(1, Into::into) {
-        let (next, sender) = (Arc::clone(&next), sender.clone());
+        let next = Arc::clone(&next);
+        let sender = sender.clone();
         // A scoped thread would be joined, even after the test has failed.
         thread::spawn(move || {
             loop {

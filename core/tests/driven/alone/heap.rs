@@ -73,7 +73,8 @@ fn a_suspect_is_closed_after_the_defragmentation_though_it_asks_in_every_turn() 
     let heap = Heap::new(LIMIT, LIMIT / 32 * 29, Held::default());
     node.turn(|turn| turn.heap(heap));
     assert_eq!(node.engine.evicted_clients(), 0);
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let ping = buffer.compose(&mut bytes, &[b"PING"]);
     for _ in 0..5 {
         node.skip(100);

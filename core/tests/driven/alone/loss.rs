@@ -33,7 +33,8 @@ fn files() -> Files {
 fn a_flipped_bit_loses_only_the_damaged_part_and_only_if_accepted() {
     let files = files();
     let last = *files.keys().next_back().expect("there is a log");
-    let (mut refused, mut given_up) = (0, 0);
+    let mut refused = 0;
+    let mut given_up = 0;
     for (&file, bytes) in files.iter().filter(|(file, _)| **file != last) {
         for at in (STEP / 2..bytes.len()).step_by(STEP) {
             let mut spoiled = files.clone();

@@ -71,7 +71,9 @@ impl Node {
         }
         let mut out = Outputs::default();
         let engine = recovery.finish(now(MS), &mut out)?;
-        let (synced, events, replies) = (VecDeque::new(), Vec::new(), Vec::new());
+        let synced = VecDeque::new();
+        let events = Vec::new();
+        let replies = Vec::new();
         let mut node = Self { engine, out, files, synced, events, replies, now: MS };
         node.carry_out();
         node.turn(|turn| turn.client_opened(ClientId(0)));
@@ -134,7 +136,8 @@ impl Node {
 
     pub(crate) fn ask(&mut self, words: &[&str]) -> String {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         self.turn(|turn| assert_eq!(turn.request(ClientId(0), &args), Admission::Taken));
         while self.replies.is_empty() {

@@ -55,7 +55,8 @@ fn a_pause_stops_the_removal_of_expired_keys() {
 fn a_muted_answer_asks_for_a_turn_if_commands_wait_behind_it() {
     let mut node = Node::new();
     assert_eq!(node.ask(0, "CLIENT REPLY OFF"), "");
-    let (begun, mut taken) = (node.now, 0);
+    let begun = node.now;
+    let mut taken = 0;
     while taken < 1_000 {
         if node.request(0, 0, "INCR n") == Admission::Taken {
             taken += 1;

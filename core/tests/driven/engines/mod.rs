@@ -51,8 +51,10 @@ impl Node {
                 .finish(now(1), &mut out)
                 .expect("an empty disk is valid");
             let synced = syncs(&out).collect();
-            let (handoffs, replies) = (Vec::new(), Vec::new());
-            let (closes, settings) = (Vec::new(), Vec::new());
+            let handoffs = Vec::new();
+            let replies = Vec::new();
+            let closes = Vec::new();
+            let settings = Vec::new();
             Thread {
                 engine,
                 out,
@@ -138,7 +140,8 @@ impl Node {
 
     fn request(&mut self, at: usize, client: u32, line: &str) -> Admission {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         self.turn(at, |turn| turn.request(ClientId(client), &args))
     }

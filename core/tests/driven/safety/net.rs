@@ -218,7 +218,8 @@ impl Net {
     /// Sends a command to a node. Returns the answer, if it comes within two seconds.
     pub(crate) fn ask(&mut self, at: usize, words: &[&str]) -> String {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         self.nodes[at].replies.clear();
         self.turn(at, |turn| assert_eq!(turn.request(ClientId(0), &args), Admission::Taken));

@@ -98,7 +98,8 @@ fn a_key_of_another_type_is_refused_although_the_first_question_is_lost() {
 fn a_new_leader_knows_who_waits() {
     let mut three = started(1);
     let old = leader(&three);
-    let (waits, pushes) = ((old + 1) % 3, (old + 2) % 3);
+    let waits = (old + 1) % 3;
+    let pushes = (old + 2) % 3;
     three.command(waits, &["BLMOVE", "l", "m", "LEFT", "RIGHT", "0"]);
     three.run(100 * MS);
     three.stop(old);
@@ -114,7 +115,8 @@ fn no_element_is_taken_for_a_client_that_has_hung_up() {
         let mut three = started(1);
         three.sync_takes = MS / 2;
         let old = leader(&three);
-        let (waits, pushes) = ((old + 1) % 3, old);
+        let waits = (old + 1) % 3;
+        let pushes = old;
         three.command(waits, &["BLPOP", "l", "0"]);
         three.run(10 * MS);
         three.command(pushes, &["RPUSH", "l", "x", "y"]);

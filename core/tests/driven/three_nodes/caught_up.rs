@@ -32,7 +32,10 @@ fn write(three: &mut Three, at: usize, prefix: &str, keys: usize) {
 
 /// Three nodes whose followers need seconds for 100 kB, and the place of their leader.
 fn slow_cluster(log_bytes: usize) -> (Three, usize) {
-    let (append_bytes, in_flight_bytes, chunk_bytes, snapshot_bytes) = (500, 1_000, 1_000, 1_000);
+    let append_bytes = 500;
+    let in_flight_bytes = 1_000;
+    let chunk_bytes = 1_000;
+    let snapshot_bytes = 1_000;
     let limits = Limits { append_bytes, in_flight_bytes, log_bytes, ..Limits::default() };
     let mut three = Three::with(1, Limits { chunk_bytes, snapshot_bytes, ..limits });
     three.sync_takes = 20 * MS;
@@ -136,7 +139,8 @@ fn a_cluster_that_starts_cold_is_caught_up_once_it_has_a_majority() {
 #[test]
 fn only_a_start_or_a_refill_makes_a_node_forget_that_it_has_caught_up() {
     let (mut three, leader) = slow_cluster(4 << 10);
-    let (at, mut judge) = ((leader + 1) % 3, Judge::default());
+    let at = (leader + 1) % 3;
+    let mut judge = Judge::default();
     assert!(judge.judge(&three.nodes[at].engine).has_caught_up);
     three.sync_takes = 3 * SECOND;
     three.command(leader, &["SET", "key", "value"]);

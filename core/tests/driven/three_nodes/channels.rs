@@ -55,7 +55,8 @@ fn a_message_reaches_every_subscriber_once() {
     assert_eq!(three.ask(2, &["SPUBLISH", "news", "two"]), ":1\r\n");
     assert_eq!(three.answers(1), push(&["smessage", "news", "two"]));
     assert_eq!(three.ask(2, &["PUBLISH", "weather", "x"]), ":0\r\n");
-    let (counts, none) = ("*4\r\n$4\r\nnews\r\n:2\r\n$7\r\nweather\r\n:0\r\n", "*0\r\n");
+    let counts = "*4\r\n$4\r\nnews\r\n:2\r\n$7\r\nweather\r\n:0\r\n";
+    let none = "*0\r\n";
     assert_eq!(three.ask(2, &["PUBSUB", "NUMSUB", "news", "weather"]), counts);
     assert_eq!(three.ask(2, &["PUBSUB", "NUMSUB"]), none);
     assert_eq!(three.ask(2, &["PUBSUB", "NUMPAT"]), ":1\r\n");
@@ -97,7 +98,8 @@ fn a_message_in_a_transaction_does_not_break_into_its_answer() {
 fn a_message_goes_only_to_nodes_with_subscribers() {
     let mut three = speaking(1);
     let leads = leader(&three);
-    let (with, without) = ((leads + 1) % 3, (leads + 2) % 3);
+    let with = (leads + 1) % 3;
+    let without = (leads + 2) % 3;
     three.ask(with, &["SUBSCRIBE", "news"]);
     for number in 0..10 {
         let answer = if number % 2 == 0 { ":1\r\n" } else { ":0\r\n" };

@@ -31,7 +31,8 @@ pub(crate) fn in_cluster_mode(partitions: u32) -> Three {
 
 /// Follows MOVED errors. Returns the answer and the number of redirects.
 fn follow(three: &mut Three, at: usize, words: &[&str]) -> (String, u32) {
-    let (mut at, mut moves) = (at, 0);
+    let mut at = at;
+    let mut moves = 0;
     loop {
         let answer = three.ask(at, words);
         let Some(moved) = answer.strip_prefix("-MOVED ") else { return (answer, moves) };
@@ -106,7 +107,9 @@ fn keys_and_scan_return_the_part_of_each_node() {
     for name in &names {
         follow(&mut three, 0, &["SET", name, "v"]);
     }
-    let (mut sizes, mut found, mut scanned) = (Vec::new(), Vec::new(), Vec::new());
+    let mut sizes = Vec::new();
+    let mut found = Vec::new();
+    let mut scanned = Vec::new();
     for at in 0..3 {
         sizes.push(three.ask(at, &["DBSIZE"]));
         found.extend(texts(&three.ask(at, &["KEYS", "*"])));
@@ -223,13 +226,16 @@ fn a_replica_answers_readonly_clients_within_the_staleness_limit() {
     // Alone, the replica answers as long as its data is fresh enough, and no longer.
     three.stop(leads);
     three.stop(3 - leads - at);
-    let (alone_since, before) = (three.now, three.nodes[at].engine.counts().stale_reads);
-    let (mut last, mut last_at) = (before, 0);
+    let alone_since = three.now;
+    let before = three.nodes[at].engine.counts().stale_reads;
+    let mut last = before;
+    let mut last_at = 0;
     for _ in 0..100 {
         let (answer, stale) = quickly(&mut three);
         if stale > last {
             assert_eq!(answer, "$1\r\n1\r\n");
-            (last, last_at) = (stale, three.now - alone_since);
+            last = stale;
+            last_at = three.now - alone_since;
         }
     }
     assert!(last >= before + 20, "the replica answered for half of the limit");

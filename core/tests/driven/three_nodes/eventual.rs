@@ -104,7 +104,8 @@ fn a_large_transaction_has_one_result_wherever_it_pauses() {
 fn a_scan_visits_all_eventual_partitions() {
     let mut three = start(4, 2, Limits::default());
     ask(&mut three, 0, "MSET a 1 b 2 c 3 d 4 e 5");
-    let (mut cursor, mut keys) = (String::from("0"), 0);
+    let mut cursor = String::from("0");
+    let mut keys = 0;
     while {
         let answer = ask(&mut three, 1, &format!("SCAN {cursor}"));
         let words: Vec<&str> = answer.split(' ').collect();
@@ -225,7 +226,8 @@ fn corrupt_records_are_replaced_by_those_of_peers() {
     use driftless_core::{Key, Keyspace};
     let mut three = start(1, 3, Limits::default());
     ask(&mut three, 0, "SET a hello");
-    let (id, key) = (digests(&three, 0)[0].0, Key { keyspace: Keyspace(0), name: b"a" });
+    let id = digests(&three, 0)[0].0;
+    let key = Key { keyspace: Keyspace(0), name: b"a" };
     assert!(three.nodes[1].engine.spoil(id, key, false));
     three.run(35_000 * MS);
     assert!(three.nodes[1].events.contains(&Event::Corrupt { partition: id }));
@@ -383,7 +385,8 @@ fn a_deep_pipeline_of_costly_writes_takes_turns_with_other_clients() {
     for is_forwarded in [false, true] {
         let limits = Limits { uncommitted_bytes: 8 << 10, write_steps: 1, ..Limits::default() };
         let mut three = start(1, 2, Limits { forwarded_bytes: 64 << 10, ..limits });
-        let (at, modest) = ((outsider(&three) + usize::from(!is_forwarded)) % 3, ClientId(1));
+        let at = (outsider(&three) + usize::from(!is_forwarded)) % 3;
+        let modest = ClientId(1);
         three.sync_takes = 50 * MS;
         pipeline(&mut three, at, (0..200).map(|key| format!("SETRANGE k{key} 19999 x")));
         three.turn(at, |turn| turn.client_opened(modest));

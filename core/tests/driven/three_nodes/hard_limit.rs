@@ -32,7 +32,9 @@ fn restart(three: &mut Three, at: usize) {
 }
 
 fn set_maxmemory(three: &mut Three, at: usize, bytes: usize) {
-    let (memory, policy, elsewhere) = (bytes as u64, Policy::NoEviction, Usage::default());
+    let memory = bytes as u64;
+    let policy = Policy::NoEviction;
+    let elsewhere = Usage::default();
     three.turn(at, |turn| turn.capacity(Capacity { memory, policy, disk: u64::MAX, elsewhere }));
 }
 
@@ -74,9 +76,12 @@ fn writes_in_flight_get_oom_on_all_replicas_alike() {
         }
         three.run(2_000 * MS);
         for number in 1..=90 {
-            let (at, client, [from, to]) = (number as usize % 3, ClientId(number), keys(number));
+            let at = number as usize % 3;
+            let client = ClientId(number);
+            let [from, to] = keys(number);
             three.turn(at, |turn| turn.client_opened(client));
-            let (copy, script) = (["COPY", &from, &to], ["EVAL", COPIES, "2", &from, &to]);
+            let copy = ["COPY", &from, &to];
+            let script = ["EVAL", COPIES, "2", &from, &to];
             let commands: &[&[&str]] = match kind {
                 "script" => &[&script],
                 "copy" => &[&copy],
@@ -109,7 +114,9 @@ fn a_transaction_beyond_its_quota_changes_nothing() {
     fill(&mut three, at, 1);
     three.sync_takes = 10 * MS;
     for number in 1..=60 {
-        let (client, from, to) = (ClientId(number), format!("{at}:0"), number.to_string());
+        let client = ClientId(number);
+        let from = format!("{at}:0");
+        let to = number.to_string();
         three.turn(at, |turn| turn.client_opened(client));
         for words in [&["MULTI"][..], &["INCR", "count"], &["COPY", &from, &to], &["EXEC"]] {
             three.request(at, client, words);
@@ -152,7 +159,8 @@ fn a_call_builds_no_reply_that_the_heap_of_its_script_could_not_take() {
 #[test]
 fn the_writers_of_a_leader_leave_room_in_its_log_for_other_nodes() {
     let mut three = start(1, 0);
-    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    let first = leader(&three);
+    let other = (leader(&three) + 1) % 3;
     three.sync_takes = 100 * MS;
     (0..80).for_each(|_| three.command(first, &["SET", "k", &"x".repeat(VALUE)]));
     three.run(150 * MS);
@@ -235,7 +243,8 @@ fn leave_unread(three: &mut Three, at: usize, client: ClientId, bytes: usize) {
 
 #[test]
 fn a_modest_client_gets_a_small_reply_while_others_fill_the_share() {
-    let (mut three, value) = (start(1, 0), "x".repeat(2_000));
+    let mut three = start(1, 0);
+    let value = "x".repeat(2_000);
     let full = leader(&three);
     three.command(full, &["SET", "k", &value]);
     let [slow, _] = crowd(&mut three, full);
@@ -297,7 +306,8 @@ fn the_logs_of_all_partitions_have_one_share() {
 #[test]
 fn a_full_follower_drops_its_keys_for_a_snapshot_and_survives_a_failover() {
     let mut three = start(1, 0);
-    let (first, away) = (leader(&three), (leader(&three) + 1) % 3);
+    let first = leader(&three);
+    let away = (leader(&three) + 1) % 3;
     fill(&mut three, first, 23);
     three.stop(away);
     three.run(2_000 * MS);

@@ -109,7 +109,8 @@ fn a_restarted_replica_gets_a_large_value_in_pieces() {
     let mut three = Three::with(1, small_limits());
     three.run(15_000 * MS);
     let leader = leader(&three);
-    let (away, before) = ((leader + 1) % 3, term(&three));
+    let away = (leader + 1) % 3;
+    let before = term(&three);
     three.stop(away);
     assert_eq!(three.ask(leader, &["SETRANGE", "big", "2000000", "x"]), ":2000001\r\n");
     assert_eq!(three.ask(leader, &["SET", "long", &"y".repeat(300_000)]), "+OK\r\n");
@@ -209,7 +210,8 @@ fn a_large_command_is_applied_at_most_once_if_the_leader_dies() {
 /// to send.
 fn restart_without_log(three: &mut Three) -> usize {
     three.run(15_000 * MS);
-    let (leader, away) = (leader(three), (leader(three) + 1) % 3);
+    let leader = leader(three);
+    let away = (leader + 1) % 3;
     three.stop(away);
     for number in 0..400 {
         let key = format!("key{number}");
@@ -299,7 +301,8 @@ fn the_cached_replies_of_a_snapshot_are_sent_in_pieces() {
     let mut three = Three::with_founders(3, 1, Limits { log_bytes: 4096, ..Limits::default() }, 3);
     three.run(15_000 * MS);
     let leader = leader(&three);
-    let (sender, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let sender = (leader + 1) % 3;
+    let away = (leader + 2) % 3;
     three.stop(away);
     three.run(2_000 * MS);
     assert_eq!(three.ask(leader, &["SET", "k", &"x".repeat(1 << 20)]), "+OK\r\n");

@@ -33,7 +33,9 @@ fn with_small_share() -> Three {
 
 fn with_budget(mut three: Three, budget: Budget) -> Three {
     three.budget = budget.with_share(Holder::Links, SHARE).with_share(Holder::Log, SHARE);
-    let (memory, policy, elsewhere) = (96 * MB as u64, Policy::NoEviction, Usage::default());
+    let memory = 96 * MB as u64;
+    let policy = Policy::NoEviction;
+    let elsewhere = Usage::default();
     three.run(3_000 * MS);
     for at in 0..three.nodes.len() {
         three.start(at);
@@ -113,7 +115,8 @@ fn a_sender_that_dies_within_a_large_command_keeps_no_other_out() {
 #[test]
 fn a_command_whose_pieces_end_is_freed_although_its_sender_lives() {
     let mut three = limited(Three::new(1));
-    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    let first = leader(&three);
+    let other = (leader(&three) + 1) % 3;
     three.command(other, &["SET", "k", &"x".repeat(VALUE)]);
     three.run_while(MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
     three.nodes[first].misses = Some("Piece(");
@@ -124,7 +127,8 @@ fn a_command_whose_pieces_end_is_freed_although_its_sender_lives() {
 #[test]
 fn the_pieces_behind_a_lost_one_do_not_pile_up() {
     let mut three = limited(Three::new(1));
-    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    let first = leader(&three);
+    let other = (leader(&three) + 1) % 3;
     three.command(other, &["SET", "k", &"x".repeat(8 * MB)]);
     three.run_while(MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
     three.reset(first, NodeId(other as u32 + 1));
@@ -135,7 +139,8 @@ fn the_pieces_behind_a_lost_one_do_not_pile_up() {
 #[test]
 fn a_node_that_is_nearly_out_of_memory_finishes_a_large_write_before_it_receives_another() {
     let mut three = limited(Three::new(1));
-    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    let first = leader(&three);
+    let other = (leader(&three) + 1) % 3;
     three.sync_takes = 200 * MS;
     for at in [first, other] {
         three.command(at, &["SET", "k", &"x".repeat(8 * MB)]);

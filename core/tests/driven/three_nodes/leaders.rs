@@ -130,7 +130,8 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
     // Enough that each partition has commands in flight when its leader changes.
     let each = 6;
     let mut answered = [0; 3];
-    let (mut asked, mut slowest) = (0, 0);
+    let mut asked = 0;
+    let mut slowest = 0;
     while leaders(&three) != preferred(&three) {
         asked += 1;
         assert!(asked < 20_000, "leaders return while clients write");

@@ -9,7 +9,8 @@ fn an_altered_frame_is_refused_and_counted() {
     let mut three = Three::new(1);
     three.run(1_000 * MS);
     let (to, mut bytes) = three.nodes[0].sent.pop().expect("nodes send heartbeats");
-    let (from, to) = (NodeId(1), to.0 as usize - 1);
+    let from = NodeId(1);
+    let to = to.0 as usize - 1;
     assert_eq!(three.nodes[to].engine.counts().malformed, 0);
     *bytes.last_mut().expect("no frame is empty") ^= 1;
     three.deliver(from, to, bytes);

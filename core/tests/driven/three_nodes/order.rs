@@ -18,7 +18,8 @@ pub(crate) fn led_by(three: &Three, at: usize, start: &str) -> String {
 #[test]
 fn a_push_or_a_message_overtakes_an_earlier_write_unless_pipelines_are_ordered() {
     let mut three = speaking(8);
-    let (job, queue) = (&led_by(&three, 1, "job"), &led_by(&three, 2, "queue"));
+    let job = &led_by(&three, 1, "job");
+    let queue = &led_by(&three, 2, "queue");
     three.ask(2, &["SUBSCRIBE", queue]);
     for (setting, overtakes) in [("no", true), ("yes", false)] {
         assert_eq!(three.ask(0, &["CONFIG", "SET", "ordered-pipelines", setting]), "+OK\r\n");

@@ -66,7 +66,9 @@ struct Progress {
 
 /// Runs until a count has reached its goal.
 fn follow(three: &mut Three, goal: u64, count: impl Fn(&Three) -> u64) -> Progress {
-    let (last, most, begun) = (Cell::new(count(three)), Cell::new(0), Cell::new(None));
+    let last = Cell::new(count(three));
+    let most = Cell::new(0);
+    let begun = Cell::new(None);
     three.run_while(60_000 * MS, |three| {
         let step = count(three).saturating_sub(last.replace(count(three)));
         most.set(most.get().max(step));
@@ -173,7 +175,8 @@ fn back_up(deaf_after: Option<usize>) -> u64 {
     let follower = (leader + 1) % 3;
     fill_large(&mut three, leader);
     assert!(three.ask(follower, &["BACKUP", "BEGIN"]).contains(&format!(":{LARGE_KEYS}\r\n")));
-    let (mut store, begun) = (Store::new(0), three.now);
+    let mut store = Store::new(0);
+    let begun = three.now;
     for page in 0.. {
         if deaf_after == Some(page) {
             three.nodes[follower].misses = Some("QueryReply(");

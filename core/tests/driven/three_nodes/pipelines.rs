@@ -93,7 +93,8 @@ fn a_listener_gets_replies_to_its_open_writes_before_it_is_closed() {
 fn a_late_reply_does_not_count_behind_a_read_that_was_sent_again() {
     let mut three = speaking(1);
     let leads = leader(&three);
-    let (at, from) = ((leads + 1) % 3, NodeId(leads as u32 + 1));
+    let at = (leads + 1) % 3;
+    let from = NodeId(leads as u32 + 1);
     three.ask(at, &["GET", "a"]);
     three.nodes[at].misses = Some("Answer");
     for _ in 0..2 {

@@ -12,7 +12,8 @@ const PARTITION: PartitionId = PartitionId(1);
 fn a_rewritten_follower_keeps_its_vote_and_the_entries_that_it_has_acknowledged() {
     let mut three = Three::founded(1, 3);
     let leader = settled_leader(&mut three);
-    let (follower, absent) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let absent = (leader + 2) % 3;
     assert_eq!(three.ask(leader, &["SET", "applied", "1"]), "+OK\r\n");
     three.run(1_000 * MS);
     three.stop(absent);
@@ -46,7 +47,8 @@ fn a_replica_within_a_write_is_rewritten_as_damaged() {
     for _ in 0..10 {
         three.ask(leader, &["RPUSH", "list", "1", "2", "3", "4", "5", "6", "7", "8"]);
     }
-    let (hasty, patient) = ((leader + 1) % 3, (leader + 2) % 3);
+    let hasty = (leader + 1) % 3;
+    let patient = (leader + 2) % 3;
     three.work_takes = 2_000 * MS;
     three.command(leader, &["SORT", "list", "STORE", "sorted"]);
     three.run(1_000 * MS);

@@ -190,7 +190,8 @@ fn corrupted_keys_without_an_intact_replica_are_reported_and_kept() {
 fn a_repeated_repair_does_not_undo_later_writes() {
     let limits = Limits { segment_bytes: 16 << 10, wal_bytes: 64 << 10, ..Limits::default() };
     let mut cluster = Cluster::with(3, limits);
-    let (leader, wrong) = (cluster.replicas[0], cluster.replicas[1]);
+    let leader = cluster.replicas[0];
+    let wrong = cluster.replicas[1];
     cluster.spoil(&[1], false);
     cluster.three.nodes[leader].sent.clear();
     cluster.three.run(FOUND_AFTER);
@@ -224,7 +225,8 @@ fn a_snapshot_that_never_ends_holds_no_log() {
     let limits =
         Limits { log_bytes: 4 << 10, chunk_bytes: 100, snapshot_bytes: 100, ..Limits::default() };
     let mut cluster = Cluster::with(3, limits);
-    let (leader, follower) = (cluster.replicas[0], cluster.replicas[1]);
+    let leader = cluster.replicas[0];
+    let follower = cluster.replicas[1];
     assert_eq!(cluster.three.ask(leader, &["SET", "large", &"x".repeat(1_000)]), "+OK\r\n");
     cluster.spoil(&[1], false);
     cluster.run_and_read(60 * SECOND, false);
@@ -247,7 +249,8 @@ fn a_snapshot_that_never_ends_holds_no_log() {
 #[test]
 fn a_repair_is_written_beside_a_snapshot_of_the_same_index() {
     let mut cluster = Cluster::new(3);
-    let (leader, wrong) = (cluster.replicas[0], cluster.replicas[1]);
+    let leader = cluster.replicas[0];
+    let wrong = cluster.replicas[1];
     cluster.spoil(&[1], false);
     cluster.three.nodes[leader].sent.clear();
     cluster.three.run(FOUND_AFTER);

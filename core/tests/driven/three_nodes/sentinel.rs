@@ -66,7 +66,8 @@ fn subscribers_hear_of_a_master_that_fails_and_returns() {
     three.ask(at, &["SUBSCRIBE", "+sdown", "-sdown", "+slave"]);
     three.stop(old);
     three.run(3_000 * MS);
-    let (host, new) = (format!("n{}", old + 1), leader(&three) + 1);
+    let host = format!("n{}", old + 1);
+    let new = leader(&three) + 1;
     let down = push(&["message", "+sdown", &format!("master mymaster {host} 6379")]);
     let replica = format!("slave {host}:6379 {host} 6379 @ mymaster n{new} 6379");
     assert_eq!(three.answers(at), down + &push(&["message", "+slave", &replica]));

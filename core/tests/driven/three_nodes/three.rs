@@ -137,7 +137,8 @@ impl Three {
             (1..=count as u32).map(|id| Site { node: NodeId(id), weight: 100, zone: 0 }).collect();
         let placement = Placement::first(&sites, partitions, factor).with_whole(KeyspaceSet(!1));
         let placement = Arc::new(placement);
-        let (ring, budget) = (ring(&placement), Budget::default());
+        let ring = ring(&placement);
+        let budget = Budget::default();
         let start =
             |at| Node::start(at, BTreeMap::new(), (&placement, &ring), (&limits, budget), (1, 0));
         let nodes = (0..count).map(start).collect();
@@ -185,9 +186,11 @@ impl Three {
 
     /// Restarts a node from files that its engine writes into an empty folder.
     pub(crate) fn start_from_memory(&mut self, at: usize) {
-        let (ring, limits) = ((&self.placement, &self.ring), (&self.limits, self.budget));
+        let ring = (&self.placement, &self.ring);
+        let limits = (&self.limits, self.budget);
         let empty = Node::start(at, Files::new(), ring, limits, (self.now, 0));
-        let (old, mut files) = (std::mem::replace(&mut self.nodes[at], empty), Files::new());
+        let old = std::mem::replace(&mut self.nodes[at], empty);
+        let mut files = Files::new();
         let written = old.engine.rewrite_files(&mut |batch| {
             for (op, bytes) in batch.steps() {
                 if let DiskOp::Write { file, offset, .. } = op {
@@ -218,7 +221,8 @@ impl Three {
         play(&mut turn);
         while let Some(words) = node.pipeline.front() {
             let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             if turn.request(ClientId(0), &buffer.compose(&mut bytes, &words)) == Admission::Busy {
                 break;
             }
@@ -321,7 +325,8 @@ impl Three {
     pub(crate) fn request(&mut self, at: usize, client: ClientId, words: &[&str]) {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         self.turn(at, |turn| {
-            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let mut buffer = ArgsBuffer::default();
+            let mut bytes = Vec::new();
             let admission = turn.request(client, &buffer.compose(&mut bytes, &words));
             assert_eq!(admission, Admission::Taken);
         });

@@ -57,7 +57,8 @@ fn field(three: &mut Three, at: usize, name: &str) -> String {
 fn in_cluster_mode_a_node_that_leads_nothing_is_a_replica() {
     let mut three = in_cluster_mode(1);
     let master = leader(&three);
-    let (at, host) = ((master + 1) % 3, format!("10.0.0.{}", master + 1));
+    let at = (master + 1) % 3;
+    let host = format!("10.0.0.{}", master + 1);
     let slots = three.ask(at, &["CLUSTER", "SLOTS"]);
     assert!(
         slots.starts_with(&format!("*1\r\n*5\r\n:0\r\n:16383\r\n*4\r\n$8\r\n{host}")),
@@ -179,7 +180,8 @@ fn wait_reaches_as_many_replicas_as_info_counts() {
 fn the_leader_of_a_channel_keeps_in_contact_only_with_subscribers() {
     let mut three = introduced(9, 1, 3);
     let master = master(&three);
-    let (at, neighbours) = (strangers(&three)[0], three.nodes[master].engine.contacts().count());
+    let at = strangers(&three)[0];
+    let neighbours = three.nodes[master].engine.contacts().count();
     let publish = |three: &mut Three, receivers: usize| {
         for _ in 0..10 {
             assert_eq!(three.ask(master, &["PUBLISH", "news", "m"]), format!(":{receivers}\r\n"));
@@ -201,7 +203,8 @@ fn a_leader_evicts_by_no_old_report_if_the_next_one_is_lost() {
     let mut three = introduced(3, 3, 16);
     let master = master(&three);
     let limit = |three: &mut Three, at: usize, memory| {
-        let (policy, elsewhere) = (Policy::AllKeysLru, Usage::default());
+        let policy = Policy::AllKeysLru;
+        let elsewhere = Usage::default();
         three.turn(at, |turn| turn.capacity(Capacity { memory, policy, disk: 1 << 40, elsewhere }));
     };
     (0..3).for_each(|at| limit(&mut three, at, 1 << 30));

@@ -202,7 +202,8 @@ fn a_full_table_invalidates_keys() {
 fn a_listener_and_its_target_are_closed_while_no_leader_answers() {
     let mut three = speaking(1);
     let leads = leader(&three);
-    let (at, target) = ((leads + 1) % 3, ClientId(1));
+    let at = (leads + 1) % 3;
+    let target = ClientId(1);
     three.turn(at, |turn| turn.client_opened(target));
     three.request(at, target, &["CLIENT", "ID"]);
     let id = three.answers(at);

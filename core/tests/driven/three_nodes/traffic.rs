@@ -9,7 +9,8 @@ use crate::three_nodes::three::{MS, Three};
 fn lmove_from_a_million_elements_sends_under_4_kb_between_two_nodes() {
     let mut three = Three::founded(3, 1);
     three.run(3_000 * MS);
-    let (long, short) = (&led_by(&three, 1, "long"), &led_by(&three, 2, "short"));
+    let long = &led_by(&three, 1, "long");
+    let short = &led_by(&three, 2, "short");
     let push = [vec!["RPUSH", long], vec!["job"; 250_000]].concat();
     let lengths = [(); 4].map(|()| three.ask(1, &push));
     assert_eq!(lengths[3], ":1000000\r\n");

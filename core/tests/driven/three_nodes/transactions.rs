@@ -166,7 +166,8 @@ fn a_new_leader_knows_the_versions_of_watched_keys() {
             view.is_some_and(|view| view.role == Role::Leader)
         };
         let old = (0..3).find(|at| leads(&three, *at)).expect("there is a leader");
-        let (own, other) = ((old + 1) % 3, (old + 2) % 3);
+        let own = (old + 1) % 3;
+        let other = (old + 2) % 3;
         assert_eq!(three.ask(own, &["SET", "a", "1"]), "+OK\r\n");
         assert_eq!(three.ask(own, &["WATCH", "a"]), "+OK\r\n");
         if changes {
@@ -309,7 +310,8 @@ fn a_watched_key_that_comes_and_goes_has_changed() {
 #[test]
 fn many_removals_hide_no_change_and_those_of_older_keys_are_none() {
     let keys: Vec<_> = (0..80_000).map(|number| format!("key{}", number / 2)).collect();
-    let (three, keys) = (&mut three(1), keys.join(" "));
+    let three = &mut three(1);
+    let keys = keys.join(" ");
     run_all(three, 0, &format!("MSET {keys}|WATCH k|DEL {keys}"));
     assert!(commits(three, 0));
     run_all(three, 0, &format!("WATCH k|SET k 1|DEL k|MSET {keys}|DEL {keys}"));

@@ -87,7 +87,8 @@ fn a_unix_time_holds_after_clocks_were_set() {
         }
         let time = three.ask(leader, &["TIME"]);
         let now: u64 = time.lines().nth(2).and_then(|it| it.parse().ok()).expect("seconds");
-        let (end, past) = ((now + 20).to_string(), (now - 10).to_string());
+        let end = (now + 20).to_string();
+        let past = (now - 10).to_string();
         assert_eq!(three.ask(follower, &["SET", "s", "v", "EXAT", &end]), "+OK\r\n");
         assert_eq!(number(&mut three, follower, &["PEXPIRETIME", "s"]), (now + 20) * 1_000);
         assert_eq!(three.ask(follower, &["EXPIREAT", "a", &past]), ":1\r\n");

@@ -227,7 +227,8 @@ impl Cluster for Fake {
             leader: 1,
             replicas: replicas.clone(),
         });
-        let (node, replication_factor) = (1, replicas.len() as u32);
+        let node = 1;
+        let replication_factor = replicas.len() as u32;
         let partitions = partitions.collect();
         Ok(Response::new(StatusResponse {
             epoch: 1,

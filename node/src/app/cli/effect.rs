@@ -6,8 +6,11 @@ const WHOLE_FILE: &str = "a load writes all keys of its file";
 
 /// A warning for each such flag.
 pub(super) fn warnings(cli: &Cli) -> impl Iterator<Item = String> {
-    let (loads, saves, watches) = (cli.load.is_some(), cli.save.is_some(), cli.watch.is_some());
-    let (has_command, has_servers) = (!cli.command.is_empty(), !cli.servers.is_empty());
+    let loads = cli.load.is_some();
+    let saves = cli.save.is_some();
+    let watches = cli.watch.is_some();
+    let has_command = !cli.command.is_empty();
+    let has_servers = !cli.servers.is_empty();
     let has_pattern = cli.pattern != "*";
     let has_retries = (cli.retries, cli.retry_delay_ms, cli.timeout_ms)
         != (super::RETRIES, super::RETRY_DELAY_MS, super::TIMEOUT_MS);

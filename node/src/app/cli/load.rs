@@ -132,7 +132,8 @@ fn load(
     let (link, mut answers) = connection.split()?;
     let link = Arc::new(Mutex::new(link));
     let (tell, told) = sync_channel(WINDOWS);
-    let (shown, is_for_node) = (Arc::clone(progress), admission.is_for_node());
+    let shown = Arc::clone(progress);
+    let is_for_node = admission.is_for_node();
     let mut sender =
         Sender::new(Arc::clone(&link), admission, tell, cli.clone(), Arc::clone(progress));
     let reader = std::thread::spawn(move || {
@@ -267,7 +268,8 @@ fn skipped_keys(contents: &Contents) -> u64 {
 
 /// What a backup or an RDB file holds, and its age.
 fn describe(contents: &Contents) -> Option<String> {
-    let (keys, users) = (contents.keys?, contents.users.len());
+    let keys = contents.keys?;
+    let users = contents.users.len();
     let age = driftless::clock::wall().0.saturating_sub(contents.taken_at_ms?);
     let age = HumanDuration(Duration::from_millis(age));
     Some(format!("The file is {age} old. Keys: {keys}. Users: {users}."))

@@ -45,8 +45,8 @@ impl Progress {
             Unit::Keys => (ProgressBar::no_length(), "{prefix} {spinner} {human_pos} keys{msg}"),
         };
         let style = ProgressStyle::with_template(style).expect("a fixed template is valid");
-        let (bar, awaited) =
-            (bar.with_style(style).with_prefix(task), Arc::new(Mutex::new(awaited)));
+        let bar = bar.with_style(style).with_prefix(task);
+        let awaited = Arc::new(Mutex::new(awaited));
         let (running, ended) = channel();
         let watched = (bar.clone(), Arc::clone(&awaited));
         std::thread::spawn(move || watch(&watched.0, unit, &watched.1, &ended));
@@ -80,7 +80,8 @@ impl Drop for Progress {
 }
 
 fn watch(bar: &ProgressBar, unit: Unit, awaited: &Mutex<&'static str>, ended: &Receiver<()>) {
-    let (mut position, mut still) = (0, 0);
+    let mut position = 0;
+    let mut still = 0;
     for tick in 1.. {
         if ended.recv_timeout(TICK) != Err(RecvTimeoutError::Timeout) || bar.is_finished() {
             return;

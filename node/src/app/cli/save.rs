@@ -55,7 +55,8 @@ struct Entry {
 
 /// Saves all keyspaces to a file; `-` is the standard output.
 pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCode {
-    let (to_stdout, as_json) = (path.as_os_str() == "-", cli.json);
+    let to_stdout = path.as_os_str() == "-";
+    let as_json = cli.json;
     let mut failure = ExitCode::FAILURE;
     let outcome = Interruption::watch().and_then(|interruption| {
         let outcome = save(cli, &mut connection, path, &interruption);
@@ -99,7 +100,8 @@ fn save(
     interruption: &Interruption,
 ) -> io::Result<u64> {
     let progress = Progress::new("saving", Unit::Keys, "the file");
-    let (endpoint, now) = (cli.s3_endpoint.as_deref(), driftless::clock::wall());
+    let endpoint = cli.s3_endpoint.as_deref();
+    let now = driftless::clock::wall();
     let mut writer = Writer::create_via(endpoint, path, format(cli, path), now.0)?;
     progress.wait_for("the server or the file");
     if !moment::save(connection, cli.eventual_only, &mut writer, &progress, interruption)? {
@@ -289,7 +291,8 @@ fn with_types(
 impl Entry {
     /// The value as DUMP gives it.
     fn payload(&self) -> io::Result<Vec<u8>> {
-        let (count, all) = (self.elements.len(), self.elements.iter().map(Vec::as_slice));
+        let count = self.elements.len();
+        let all = self.elements.iter().map(Vec::as_slice);
         let pairs = || self.elements.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]));
         let mut payload = Vec::new();
         let out = &mut payload;

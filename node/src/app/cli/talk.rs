@@ -175,7 +175,8 @@ fn moved(answer: &Answer) -> Option<(String, String, u16)> {
 /// Whether the answer is a text of several lines for people.
 fn tells_text(command: &[Vec<u8>]) -> bool {
     let word = |at: usize| command.get(at).map(|word| word.to_ascii_lowercase());
-    let (name, what) = (word(0).unwrap_or_default(), word(1).unwrap_or_default());
+    let name = word(0).unwrap_or_default();
+    let what = word(1).unwrap_or_default();
     match name.as_slice() {
         b"info" => true,
         b"client" => matches!(what.as_slice(), b"info" | b"list"),

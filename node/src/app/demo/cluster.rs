@@ -78,7 +78,8 @@ impl DemoCluster {
         let dir = std::env::temp_dir().join(format!("driftless-demo-{}", std::process::id()));
         std::fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         let cluster = plan(&dir)?;
-        let (children, interrupted) = (Mutex::default(), AtomicBool::new(false));
+        let children = Mutex::default();
+        let interrupted = AtomicBool::new(false);
         let resources = Arc::new(Resources { dir, children, interrupted });
         clear_when_interrupted(resources.clone());
         Ok(Self { cluster, resources })

@@ -53,7 +53,8 @@ impl Story<'_> {
     }
 
     fn kill_and_go_on(&self) -> Result<(), Failure> {
-        let ([first, second], survivor) = (self.victims, self.survivor);
+        let [first, second] = self.victims;
+        let survivor = self.survivor;
         self.victims.iter().try_for_each(|node| self.cluster.kill(*node))?;
         self.output.bad(&format!(
             "kill -9 of nodes {first} and {second}, two of the three with \"{KEY}\""

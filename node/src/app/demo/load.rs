@@ -108,7 +108,8 @@ fn write(writer: usize, control: &Control) -> Acknowledged {
             continue;
         };
         let tag = if writer == 0 { format!("{{{}}}", control.near) } else { control.near.clone() };
-        let (key, value) = (format!("{tag}:{writer}:{count}"), count.to_string());
+        let key = format!("{tag}:{writer}:{count}");
+        let value = count.to_string();
         count += 1;
         match open.call(&["SET", &key, &value]) {
             Ok(Answer::Simple(_)) => {

@@ -52,7 +52,8 @@ pub(super) fn leaders(nodes: &[(u32, u16)]) -> Result<Leaders, Failure> {
         let stats: Value = serde_json::from_str(&get(port, "/stats")?)?;
         for claim in stats["leads"].as_array().ok_or("a node does not report its leaderships")? {
             let number = |name: &str| claim[name].as_u64().ok_or("a partition without a number");
-            let (partition, term) = (number("partition")? as u32, number("term")?);
+            let partition = number("partition")? as u32;
+            let term = number("term")?;
             let best = claims.entry(partition).or_default();
             *best = (*best).max((term, node));
         }

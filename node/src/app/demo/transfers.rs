@@ -86,7 +86,9 @@ impl Tellers {
     /// Checks the sum for a while, and shows the last balances. Returns the number of checks.
     fn audit(&self, connection: &mut Connection, output: &Output) -> Result<u64, Failure> {
         let transfers = || self.transfers.load(Ordering::Relaxed);
-        let (before, mut audits, mut shown) = (transfers(), 0, Vec::new());
+        let before = transfers();
+        let mut audits = 0;
+        let mut shown = Vec::new();
         await_true("no transfer succeeds", || Ok(transfers() > before))?;
         let begun = Instant::now();
         while begun.elapsed() < AUDIT {
@@ -95,7 +97,8 @@ impl Tellers {
             if balances.iter().sum::<i64>() != TOTAL {
                 return Err(format!("the balances {balances:?} do not add up to {TOTAL}").into());
             }
-            (audits, shown) = (audits + 1, balances.iter().map(i64::to_string).collect());
+            audits += 1;
+            shown = balances.iter().map(i64::to_string).collect();
         }
         if audits == 0 {
             return Err("the accounts cannot be read".into());

@@ -135,7 +135,8 @@ fn servers(plan: &Plan) -> String {
     let port = plan.ports().redis;
     let listen_on_both =
         plan.nodes().iter().filter_map(|it| it.host.address()).any(|it| it.is_ipv6());
-    let (mut lines, mut backups) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut backups = Vec::new();
     for Node { number, host, .. } in plan.nodes() {
         let address = host.for_clients(port);
         if listen_on_both || host.name().parse::<IpAddr>().is_ok() {

@@ -43,9 +43,10 @@ impl Activity {
     fn ask(shard: &Shard) -> io::Result<Self> {
         let mut contact = shard.contact()?;
         contact.check_fresh()?;
-        let (is_primary, connection) = (contact.is_primary(), &mut contact.connection);
-        let (saves, commands) =
-            (connection.info_if_any("persistence")?, connection.info_if_any("commandstats")?);
+        let is_primary = contact.is_primary();
+        let connection = &mut contact.connection;
+        let saves = connection.info_if_any("persistence")?;
+        let commands = connection.info_if_any("commandstats")?;
         let number = |name: &str| saves.get(name)?.parse().ok();
         let changes = number("rdb_last_save_time").zip(number("rdb_changes_since_last_save"));
         let calls_of = |(name, figures): (&String, &String)| {

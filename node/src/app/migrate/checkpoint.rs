@@ -141,7 +141,9 @@ impl Checkpoint {
     /// follower is getting closer to that. A scan has no offsets, so it only gets a moment.
     pub(super) fn await_source(target: &mut Connection, source: &Source) -> io::Result<bool> {
         for (at, shard) in source.shards.iter().enumerate() {
-            let (mut head, mut reached, mut since) = (None, None, Instant::now());
+            let mut head = None;
+            let mut reached = None;
+            let mut since = Instant::now();
             loop {
                 let now = Self::read(target)?.filter(|it| !it.is_finished);
                 let Some(now) = now.filter(|_| since.elapsed() < STALLED) else { return Ok(false) };
@@ -155,7 +157,8 @@ impl Checkpoint {
                     break;
                 }
                 if offset > reached {
-                    (reached, since) = (offset, Instant::now());
+                    reached = offset;
+                    since = Instant::now();
                 }
                 head = Some((id, end));
                 sleep(LOOK);

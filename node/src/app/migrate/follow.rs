@@ -128,8 +128,10 @@ pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
 }
 
 fn follow(copiers: &mut [Box<dyn Copier>], target: &mut Target) -> io::Result<Infallible> {
-    let (mut verified, mut reported) = (Instant::now(), None::<Instant>);
-    let (mut shown, mut has_warned) = (vec![String::new(); copiers.len()], false);
+    let mut verified = Instant::now();
+    let mut reported = None::<Instant>;
+    let mut shown = vec![String::new(); copiers.len()];
+    let mut has_warned = false;
     loop {
         let mut is_busy = false;
         for copier in &mut *copiers {
@@ -150,7 +152,8 @@ fn follow(copiers: &mut [Box<dyn Copier>], target: &mut Target) -> io::Result<In
             for (copier, shown) in copiers.iter().zip(&mut shown) {
                 if let Some(line) = copier.progress().filter(|line| line != shown) {
                     say!("{line}");
-                    (*shown, reported) = (line, Some(Instant::now()));
+                    *shown = line;
+                    reported = Some(Instant::now());
                 }
             }
         }

@@ -131,7 +131,8 @@ fn shards(server: &Server, flags: &SourceFlags) -> io::Result<Vec<Shard>> {
     if flags.source_master.is_some() || is_sentinel(&sentinel) {
         let sentinels = Sentinels::discover(sentinel, flags.source_master.as_deref())?;
         let (host, port) = sentinels.primary()?;
-        let (primary, authority) = (server.at(&host, port), Authority::Sentinels(sentinels));
+        let primary = server.at(&host, port);
+        let authority = Authority::Sentinels(sentinels);
         return Ok(vec![Shard::new(Slots::all(), primary, Vec::new(), authority)]);
     }
     let mut connection = server.connect()?;
@@ -176,7 +177,8 @@ fn shards_in(answer: &Answer, asked: &Server) -> Option<Vec<Shard>> {
             return None;
         };
         let mut servers = nodes.iter().map(server);
-        let (primary, replicas) = (servers.next()??, servers.collect::<Option<_>>()?);
+        let primary = servers.next()??;
+        let replicas = servers.collect::<Option<_>>()?;
         if let Some(shard) = shards.iter_mut().find(|it| it.address() == primary.address()) {
             shard.slots.0.push((*first, *last));
             shard.slots.0.sort_unstable();

@@ -35,7 +35,8 @@ impl<const WORDS: usize> Packed<WORDS> {
 
     /// Keeps one element for each first word.
     pub(super) fn distinct(self) -> Distinct<WORDS> {
-        let (mut rest, mut offsets) = (Reader::new(&self.bytes), Vec::with_capacity(self.len));
+        let mut rest = Reader::new(&self.bytes);
+        let mut offsets = Vec::with_capacity(self.len);
         while !rest.is_empty() {
             offsets.push(self.bytes.len() - rest.len());
             take::<WORDS>(&mut rest);

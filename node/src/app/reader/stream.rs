@@ -16,14 +16,16 @@ use crate::app::resp::{Answer, unexpected};
 /// The payload of a stream that has `length` entries.
 pub(super) fn read(pieces: &mut Pieces<'_>, length: usize) -> Result<Vec<u8>, Stop> {
     let info = pieces.ask("XINFO STREAM", &[b"FULL", b"COUNT", b"1"])?;
-    let (info, mut writer) = (Fields(&info), StreamWriter::default());
+    let info = Fields(&info);
+    let mut writer = StreamWriter::default();
     // Redis 6 has only the first of these.
     let state = StreamState {
         last_id: info.id("last-generated-id")?,
         max_deleted_id: info.id("max-deleted-entry-id").unwrap_or_default(),
         entries_added: info.number("entries-added").unwrap_or(length as u64),
     };
-    let (mut last, mut found) = (None, 0);
+    let mut last = None;
+    let mut found = 0;
     while found < length {
         let piece = pieces.piece("XRANGE", &[&behind(last), b"+", b"COUNT", &pieces.step()])?;
         let piece = entries(piece).ok_or_else(unexpected)?;
@@ -32,7 +34,8 @@ pub(super) fn read(pieces: &mut Pieces<'_>, length: usize) -> Result<Vec<u8>, St
             let id = parse_id(&id).ok_or_else(unexpected)?;
             unchanged(id <= state.last_id)?;
             writer.entry(id, words.as_chunks().0);
-            (last, found) = (Some(id), found + 1);
+            last = Some(id);
+            found += 1;
         }
     }
     unchanged(found == length)?;
@@ -54,7 +57,8 @@ fn add_group<'a>(
     group: Fields<'a>,
     writer: &mut StreamWriter<'a>,
 ) -> Result<(), Stop> {
-    let (name, last_id) = (group.text("name")?, group.id("last-delivered-id")?);
+    let name = group.text("name")?;
+    let last_id = group.id("last-delivered-id")?;
     writer.group(ConsumerGroup { name, last_id, entries_read: group.number("entries-read").ok() });
     let mut ids = BTreeSet::new();
     for fields in group.list("consumers")? {

@@ -73,7 +73,8 @@ impl Target {
     /// its own error.
     pub(super) fn connect(&self) -> Result<Wire, Stop> {
         let mut wire = self.open().map_err(|error| {
-            let (address, reason) = (self.address(), reason(&error));
+            let address = self.address();
+            let reason = reason(&error);
             Stop::Failed(format!("Could not connect to Redis at {address}: {reason}"))
         })?;
         if let Some(password) = &self.password {

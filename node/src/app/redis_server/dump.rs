@@ -145,7 +145,8 @@ fn keep_aside(dump: &Path) -> io::Result<()> {
     if !dump.try_exists()? || is_own(dump)? {
         return Ok(());
     }
-    let (mut aside, mut number) = (dump.with_added_extension(ASIDE), 1);
+    let mut aside = dump.with_added_extension(ASIDE);
+    let mut number = 1;
     while aside.symlink_metadata().is_ok() {
         number += 1;
         aside = dump.with_added_extension(format!("{ASIDE}-{number}"));

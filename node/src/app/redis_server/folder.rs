@@ -172,7 +172,9 @@ impl Folder {
                 now.dumps.iter().any(|it| known.dumps.contains(it))
             };
             if has_had_it && !is_running(files, &path)? {
-                let (file, other, flags) = (file.display(), path.display(), names.flags());
+                let file = file.display();
+                let other = path.display();
+                let flags = names.flags();
                 return Err(io::Error::other(format!(
                     "a server with other file names has taken over or saved {file}, and its folder \
                      {other} may have newer writes. To go on with the keys of that folder, start \
@@ -261,7 +263,8 @@ impl Folder {
         now: &Known,
         is_copy: bool,
     ) -> io::Result<Vec<(PathBuf, Doubt)>> {
-        let (known, mut doubts) = (&self.record.known, Vec::new());
+        let known = &self.record.known;
+        let mut doubts = Vec::new();
         if now.aof.is_some() {
             let has_stayed = (!is_copy).then(|| known.stayed.has_aof_of(&now.stayed));
             let doubt = Doubt::of(now.aof == known.aof, has_stayed);
@@ -287,7 +290,9 @@ impl Folder {
     fn refusal(&self, doubts: &[(PathBuf, Doubt)]) -> io::Error {
         let (file, doubt) = &doubts[0];
         let all: Vec<_> = doubts.iter().map(|(file, _)| file.display().to_string()).collect();
-        let (file, doubt, all) = (file.display(), doubt.text(), all.join(" and "));
+        let file = file.display();
+        let doubt = doubt.text();
+        let all = all.join(" and ");
         let own = self.path.display();
         io::Error::other(format!(
             "{file} {doubt}. It may have keys that {own} lacks, and lack newer writes. To go on \
@@ -422,7 +427,8 @@ fn vacant_path(files: &RedisFiles) -> PathBuf {
         }
         Err(_) => path.symlink_metadata().is_err(),
     };
-    let (mut path, mut number) = (usual.clone(), 1);
+    let mut path = usual.clone();
+    let mut number = 1;
     while !is_vacant(&path) {
         number += 1;
         path = format!("{}-{number}", usual.display()).into();

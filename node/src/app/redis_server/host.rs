@@ -154,7 +154,8 @@ impl RedisHost {
 
     fn write_dump(&self, node: &dyn Running) -> io::Result<()> {
         let draft = Draft::write(&self.files, &mut connect(node)?)?;
-        let (digest, publish) = (draft.digest()?, || draft.publish(self.dump_mode));
+        let digest = draft.digest()?;
+        let publish = || draft.publish(self.dump_mode);
         match &mut *self.storage() {
             Storage::Durable(folder) => folder.replace_dump(&digest, draft.identity()?, publish)?,
             Storage::Volatile(..) => publish()?,
@@ -213,7 +214,8 @@ impl Host for RedisHost {
             tracing::info!("stores nothing: there are no save rules, and appendonly is no");
             return self.load(node).map(drop);
         };
-        let (own, dump) = (folder.path(), &self.files.names.dbfilename);
+        let own = folder.path();
+        let dump = &self.files.names.dbfilename;
         tracing::info!(
             "stores every write in {}, and writes {dump} only on request",
             own.display()

@@ -84,7 +84,8 @@ fn restore_limits(&Limits { bytes, policy }: &Limits<'_>, node: &mut Connection)
 }
 
 fn send(mut input: Input, connection: &mut Connection, node: &dyn Running) -> io::Result<Contents> {
-    let (all_bytes, read_bytes) = (input.bytes().unwrap_or(0), Cell::new(0));
+    let all_bytes = input.bytes().unwrap_or(0);
+    let read_bytes = Cell::new(0);
     let admission = Admission::new(0, Some(replay::request_limit(connection)?));
     let mut loader =
         Loader { connection, admission, large: LargeKeys::new(0), batch: Vec::new(), bytes: 0 };

@@ -46,7 +46,8 @@ pub(super) fn read(mut words: &[OsString]) -> Result<Vec<Directive>, String> {
         reads_input = true;
     }
     if reads_input {
-        let (place, mut bytes) = ("the standard input", Vec::new());
+        let place = "the standard input";
+        let mut bytes = Vec::new();
         io::stdin().read_to_end(&mut bytes).map_err(|error| format!("{place}: {error}"))?;
         reader.text(place, &bytes, 0)?;
     }
@@ -60,7 +61,8 @@ pub(super) fn read(mut words: &[OsString]) -> Result<Vec<Directive>, String> {
 /// as in `>"two words"`.
 pub(super) fn split(line: &[u8]) -> Result<Vec<String>, &'static str> {
     // The space keeps a line with `*` from being taken for an array.
-    let (line, mut buffer) = ([b" ", line, b"\n"].concat(), ArgsBuffer::default());
+    let line = [b" ", line, b"\n"].concat();
+    let mut buffer = ArgsBuffer::default();
     match parse(&line, &mut buffer, usize::MAX) {
         Ok(Parsed::Command { used }) if used == line.len() => {
             buffer.args(&line).iter().map(text_of).collect()
@@ -75,7 +77,8 @@ fn text_of(word: &[u8]) -> Result<String, &'static str> {
 
 /// The words of each flag. The argument behind a name is its value, even if it begins with `--`.
 fn flags(words: &[OsString]) -> Result<Vec<Vec<String>>, &'static str> {
-    let (mut flags, mut needs_value) = (Vec::<Vec<String>>::new(), false);
+    let mut flags = Vec::<Vec<String>>::new();
+    let mut needs_value = false;
     for word in words {
         let name = word.as_bytes().strip_prefix(b"--").filter(|_| !needs_value);
         if let Some(name) = name {

@@ -151,7 +151,8 @@ fn existing(path: PathBuf) -> io::Result<Option<PathBuf>> {
 
 /// A digest of the contents alone, so a copy of a volume is recognized.
 pub(super) fn digest(paths: &[PathBuf]) -> io::Result<String> {
-    let (mut sum, mut piece) = (Box::new(Xxh3::new()), vec![0; 1 << 20]);
+    let mut sum = Box::new(Xxh3::new());
+    let mut piece = vec![0; 1 << 20];
     for path in paths {
         let mut file = File::open(path).map_err(at(path))?;
         while let count @ 1.. = file.read(&mut piece).map_err(at(path))? {

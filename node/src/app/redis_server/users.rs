@@ -37,7 +37,8 @@ impl Users {
             None => config.users.clone(),
         };
         let channels = config.text("acl-pubsub-default");
-        let (mut names, mut defined) = (BTreeSet::new(), Vec::new());
+        let mut names = BTreeSet::new();
+        let mut defined = Vec::new();
         for Directive { place, values, .. } in &lines {
             let (name, rules) = values.split_first().expect("the line has a name");
             let wrong = |problem: &str| format!("{place}: user {name:?}: {problem}");
@@ -77,14 +78,18 @@ impl Users {
     /// Whether `default` is off, or may lack a command.
     pub(super) fn restricts_default(&self) -> bool {
         let Some(rules) = self.rules_of_default() else { return false };
-        let (mut is_on, mut has_all) = (false, false);
+        let mut is_on = false;
+        let mut has_all = false;
         for rule in rules {
             match rule.to_ascii_lowercase().as_str() {
                 "on" => is_on = true,
                 "off" => is_on = false,
                 "+@all" | "allcommands" => has_all = true,
                 "nocommands" => has_all = false,
-                "reset" => (is_on, has_all) = (false, false),
+                "reset" => {
+                    is_on = false;
+                    has_all = false;
+                }
                 // The rules of a selector may be several words, and are not those of the user.
                 other if other.starts_with('(') => return true,
                 other => has_all &= !other.starts_with('-'),

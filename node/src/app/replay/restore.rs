@@ -49,7 +49,8 @@ fn restore_fields(connection: &mut Connection, keys: &Words) -> io::Result<()> {
         let scans = open
             .iter()
             .map(|(key, at)| [b"HSCAN", *key, at.as_bytes(), b"COUNT", PAGE, b"NOVALUES"]);
-        let (pages, mut questions) = (connection.ask_all(scans)?, Vec::new());
+        let pages = connection.ask_all(scans)?;
+        let mut questions = Vec::new();
         for ((key, cursor), page) in open.iter_mut().zip(pages) {
             let names;
             (*cursor, names) = scanned(page).ok_or_else(unexpected)?;

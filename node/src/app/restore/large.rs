@@ -118,7 +118,8 @@ fn rename(
 
 /// Runs a transaction. Fails with its first error.
 fn transact(connection: &mut Connection, commands: &[Vec<&[u8]>]) -> io::Result<Vec<Answer>> {
-    let (multi, exec) = (vec![b"MULTI".as_slice()], vec![b"EXEC".as_slice()]);
+    let multi = vec![b"MULTI".as_slice()];
+    let exec = vec![b"EXEC".as_slice()];
     let mut answers = connection.call_all([&multi].into_iter().chain(commands).chain([&exec]))?;
     if let Some(Answer::Array(results)) = answers.pop_if(|it| matches!(it, Answer::Array(_))) {
         answers.extend(results);

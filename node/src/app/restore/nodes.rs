@@ -70,7 +70,9 @@ impl<'a> Nodes<'a> {
                 continue;
             }
             if !relays {
-                let (node, host, port) = (member.node, nodes.host_of(member), member.port);
+                let node = member.node;
+                let host = nodes.host_of(member);
+                let port = member.port;
                 eprintln!("Warning: node {node} is left out: {host}:{port} is another server here");
             }
             nodes.hidden.push(member.node);

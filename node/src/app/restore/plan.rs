@@ -45,7 +45,8 @@ struct EndedFields(WallTime);
 
 impl OldKey {
     pub(super) fn new(Dumped { key, payload, expires_at }: Dumped<'_>) -> Self {
-        let (name, payload) = (key.name.to_vec(), payload.to_vec());
+        let name = key.name.to_vec();
+        let payload = payload.to_vec();
         Self { keyspace: key.keyspace.0, name, payload, expires_at }
     }
 
@@ -68,8 +69,10 @@ impl OldKey {
             let mut bytes = [0; 8];
             file.read_exact(&mut bytes).map(|()| u64::from_le_bytes(bytes))
         };
-        let (keyspace, expires_at) = (number()? as u8, Some(number()?).filter(|at| *at != NEVER));
-        let (mut name, mut payload) = (vec![0; number()? as usize], vec![0; number()? as usize]);
+        let keyspace = number()? as u8;
+        let expires_at = Some(number()?).filter(|at| *at != NEVER);
+        let mut name = vec![0; number()? as usize];
+        let mut payload = vec![0; number()? as usize];
         file.read_exact(&mut name)?;
         file.read_exact(&mut payload)?;
         Ok(Self { keyspace, name, payload, expires_at })
@@ -117,7 +120,8 @@ impl<'a> Plan<'a> {
             name.len() as u64,
             payload.len() as u64,
         ];
-        (self.keys, self.bytes) = (self.keys + 1, self.bytes + key.bytes());
+        self.keys += 1;
+        self.bytes += key.bytes();
         [head.map(u64::to_le_bytes).as_flattened(), name, payload]
             .into_iter()
             .try_for_each(|part| self.file.write_all(part))
@@ -140,7 +144,8 @@ impl<'a> Plan<'a> {
     ) -> io::Result<()> {
         let mut file = self.file.into_inner().map_err(|it| self.spool.failed(it.error()))?;
         file.rewind()?;
-        let (mut file, mut batch) = (BufReader::new(file), Batch::default());
+        let mut file = BufReader::new(file);
+        let mut batch = Batch::default();
         for _ in 0..self.keys {
             let keys = batch.add(OldKey::read(&mut file)?);
             if !keys.is_empty() {

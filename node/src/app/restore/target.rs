@@ -109,7 +109,8 @@ impl<'a> Target<'a> {
         let mut answers = vec![None; keys.len()];
         self.persist(first.keyspace, |connection| {
             let open: Vec<usize> = (0..keys.len()).filter(|at| answers[*at].is_none()).collect();
-            let (mut places, mut outcome) = (open.iter(), Ok(()));
+            let mut places = open.iter();
+            let mut outcome = Ok(());
             connection.call_each(open.iter().map(|at| command(&keys[*at])), |answer| {
                 let at = places.next().expect("each command has one answer");
                 match answer {

@@ -126,7 +126,8 @@ impl Request {
 
     fn from_table(words: &[Vec<u8>]) -> Result<Self, String> {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
         let name = String::from_utf8_lossy(args.get(0).unwrap_or_default());
         let spec = resolve(&args).map_err(|unresolved| match unresolved {

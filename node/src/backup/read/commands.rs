@@ -19,8 +19,10 @@ const NO_HEADER: &str =
 /// Reads to the end of the file, or to a line that says `quit`.
 pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
     let mut commands = Commands { reading, stage: Stage::Begin, transaction: None };
-    let (mut cutter, mut args) = (Cutter::default(), ArgsBuffer::default());
-    let (mut piece, mut bytes) = (vec![0; READ_BYTES], Vec::new());
+    let mut cutter = Cutter::default();
+    let mut args = ArgsBuffer::default();
+    let mut piece = vec![0; READ_BYTES];
+    let mut bytes = Vec::new();
     loop {
         commands.reading.tell(|target| target.pause())?;
         let count = file.read(&mut piece)?;

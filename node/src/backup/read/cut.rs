@@ -196,7 +196,9 @@ mod tests {
 
     /// All parts of a file that comes in pieces of `piece` bytes, and the commands to send.
     fn cut(file: &[u8], piece: usize) -> (Vec<Cut>, Vec<u8>) {
-        let (mut cutter, mut cuts, mut out) = (Cutter::default(), Vec::new(), Vec::new());
+        let mut cutter = Cutter::default();
+        let mut cuts = Vec::new();
+        let mut out = Vec::new();
         for piece in file.chunks(piece) {
             cutter.add(piece);
             cuts.extend(std::iter::from_fn(|| cutter.next(&mut out)));

@@ -63,7 +63,8 @@ impl<'f> Framer<'f> {
     }
 
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
-        let (mut array, mut filled) = ([0; N], 0);
+        let mut array = [0; N];
+        let mut filled = 0;
         while filled < N {
             let piece = self.piece(N - filled)?;
             array[filled..filled + piece.len()].copy_from_slice(piece);
@@ -207,7 +208,8 @@ impl<'f> Framer<'f> {
     /// Takes between one and `most` bytes.
     fn piece(&mut self, most: usize) -> io::Result<&[u8]> {
         if self.taken == self.buffer.len() {
-            (self.before, self.taken) = ((self.offset(), self.sum()), 0);
+            self.before = (self.offset(), self.sum());
+            self.taken = 0;
             self.buffer.resize(READ_BYTES, 0);
             let count = self.file.read(&mut self.buffer);
             self.buffer.truncate(*count.as_ref().unwrap_or(&0));

@@ -125,7 +125,8 @@ impl Input {
     /// A manifest has a line for each file: `file NAME seq 1 type b`. The types are the base, an
     /// increment, and history that is about to be removed.
     fn of_manifest(path: &Path) -> io::Result<Self> {
-        let (mut base, mut increments) = (Vec::new(), Vec::new());
+        let mut base = Vec::new();
+        let mut increments = Vec::new();
         for (line, text) in (1..).zip(unicode::read_file(path)?.lines()) {
             if text.trim().is_empty() || text.trim().starts_with('#') {
                 continue;

@@ -45,7 +45,8 @@ pub(super) fn begins(head: &[u8]) -> bool {
 /// Reads the file, and the commands behind it if it is the beginning of an AOF.
 pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
     let most = if reading.is_check { CHECKED_BYTES } else { usize::MAX };
-    let (framer, version) = (Framer::new(file), Version::REDIS);
+    let framer = Framer::new(file);
+    let version = Version::REDIS;
     let mut rdb = Rdb { reading, framer, version, most, start: 0, key: None, keys: 0 };
     if let Err(fault) = rdb.records() {
         return Err(rdb.explain(fault));
@@ -81,7 +82,8 @@ impl Rdb<'_, '_, '_> {
         self.version = version_of(self.framer.array()?)?;
         let mut expires_at = None;
         loop {
-            (self.start, self.key) = (self.framer.offset(), None);
+            self.start = self.framer.offset();
+            self.key = None;
             let place = Place::Byte(self.start);
             match self.framer.byte()? {
                 opcode::EOF => return self.checksum(),
@@ -118,7 +120,8 @@ impl Rdb<'_, '_, '_> {
     }
 
     fn auxiliary_field(&mut self, place: Place) -> Result<(), Fault> {
-        let (name, value) = (self.string()?, self.string()?);
+        let name = self.string()?;
+        let value = self.string()?;
         match (&name[..], &value[..]) {
             (b"aof-preamble" | b"aof-base", b"1") => self.reading.begin_aof(None)?,
             (b"lua", _) => self.command(&[b"SCRIPT", b"LOAD", &value])?,
@@ -144,7 +147,8 @@ impl Rdb<'_, '_, '_> {
     }
 
     fn key(&mut self, byte: u8, expires_at: Option<u64>) -> Result<(), Fault> {
-        let (place, form) = (Place::Byte(self.start), Form::of(byte, self.version));
+        let place = Place::Byte(self.start);
+        let form = Form::of(byte, self.version);
         let is_array = byte == ARRAY && self.version != Version::VALKEY;
         if form.is_none() && byte != MODULE && !is_array {
             let problem = format!("the RDB file is damaged, or has the unknown type {byte}");
@@ -172,7 +176,9 @@ impl Rdb<'_, '_, '_> {
     }
 
     fn value(&mut self, key: &[u8], form: Form, expires_at: Option<u64>) -> Result<(), Fault> {
-        let (framer, most, place) = (&mut self.framer, self.most, Place::Byte(self.start));
+        let framer = &mut self.framer;
+        let most = self.most;
+        let place = Place::Byte(self.start);
         let mut check = |body: &[u8]| decode(form, body, &mut Survey(|_: Piece<'_>| ()));
         let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
             return bodies(framer, form, most, &mut check);
@@ -237,7 +243,8 @@ impl Rdb<'_, '_, '_> {
     }
 
     fn checksum(&mut self) -> Result<(), Fault> {
-        let (sum, place) = (self.framer.sum(), Place::Byte(self.framer.offset()));
+        let sum = self.framer.sum();
+        let place = Place::Byte(self.framer.offset());
         let stored = if self.version < SUMMED { [0; 8] } else { self.framer.array()? };
         match u64::from_le_bytes(stored) {
             stored if stored == sum => (),
@@ -277,7 +284,8 @@ impl Rdb<'_, '_, '_> {
             Some(key) => format!("key \"{}\"", key.escape_ascii()),
             None => "record".to_owned(),
         };
-        let (at, start) = (self.framer.offset(), self.start);
+        let at = self.framer.offset();
+        let start = self.start;
         invalid(format!("byte {at}: the RDB file {problem}, in the {record} from byte {start} on"))
     }
 }

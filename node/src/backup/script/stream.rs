@@ -65,8 +65,9 @@ impl Stream<'_, '_, '_> {
 
     fn claim(&mut self, consumer: &[u8], entry: Pending) -> Result<(), Fault> {
         let (group, ..) = self.groups.last().ok_or(Fault::Malformed)?;
-        let (id, time, count) =
-            (text(entry.id), number(entry.delivered_at), number(entry.deliveries));
+        let id = text(entry.id);
+        let time = number(entry.delivered_at);
+        let count = number(entry.deliveries);
         let options: [&[u8]; 6] = [b"TIME", &time, b"RETRYCOUNT", &count, b"FORCE", b"JUSTID"];
         self.script.command("XCLAIM", &[&[&group[..], consumer, b"0", &id][..], &options].concat())
     }
@@ -81,7 +82,8 @@ impl Stream<'_, '_, '_> {
             script.command("XTRIM", &["MAXLEN", &(entries + deleted.len()).to_string()])?;
         }
         deleted.into_iter().try_for_each(|id| script.command("XDEL", &[text(id)]))?;
-        let (last, added) = (text(state.last_id), number(state.entries_added));
+        let last = text(state.last_id);
+        let added = number(state.entries_added);
         let deleted = text(state.max_deleted_id);
         script
             .command("XSETID", &[&last[..], b"ENTRIESADDED", &added, b"MAXDELETEDID", &deleted])?;
@@ -126,7 +128,8 @@ impl Sink for Stream<'_, '_, '_> {
             Piece::Pending(entry) => self.claim(&self.consumer.clone(), entry),
             Piece::Released(entry) => {
                 let (group, ..) = self.groups.last().ok_or(Fault::Malformed)?;
-                let (id, count) = (text(entry.id), number(entry.deliveries));
+                let id = text(entry.id);
+                let count = number(entry.deliveries);
                 self.script.command(
                     "XNACK",
                     &[&group[..], b"FAIL", b"IDS", b"1", &id, b"RETRYCOUNT", &count, b"FORCE"],

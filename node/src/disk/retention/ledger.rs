@@ -135,7 +135,8 @@ impl Ledger {
         let mut facts = lock(&self.facts);
         change(&mut facts);
         if self.file.is_some() && !facts.is_unsaved {
-            let (ledger, thread) = (self.clone(), thread::Builder::new().stack_size(SMALL_STACK));
+            let ledger = self.clone();
+            let thread = thread::Builder::new().stack_size(SMALL_STACK);
             facts.is_unsaved = thread.name("history".into()).spawn(move || ledger.save()).is_ok();
         }
     }

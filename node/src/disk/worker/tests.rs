@@ -115,7 +115,9 @@ fn a_write_without_sync_is_reported_after_it_is_written() {
 fn the_log_waits_for_no_snapshot_and_a_report_for_no_sync() {
     let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
     for (fsync, order) in [(Fsync::Always, [2, 3, 1]), (Fsync::Never, [3, 2, 1])] {
-        let (notes, mut batch, mut done) = (Notes::default(), DiskBatch::default(), Vec::new());
+        let notes = Notes::default();
+        let mut batch = DiskBatch::default();
+        let mut done = Vec::new();
         let disk = Box::new(notes.clone());
         let queue = DiskQueue::overlapping(disk, fsync, Arc::default(), &Budget::default());
         batch.write(file, 0, b"chunk");

@@ -69,7 +69,8 @@ impl proto::kv_server::Kv for Kv {
                 Err(CommandError::Unknown) => return Err(status(CommandError::Unknown)),
                 Err(error) => {
                     let status = status(error);
-                    let (code, message) = (i32::from(status.code()), status.message().to_owned());
+                    let code = i32::from(status.code());
+                    let message = status.message().to_owned();
                     Outcome::Failure(Failure { code, message })
                 }
             };
@@ -104,7 +105,9 @@ impl proto::kv_server::Kv for Kv {
         sessions.allow(&head).await.map_err(status)?;
         let mut counting = Counting::Counted;
         let pages = stream::try_unfold(Some(request.cursor), move |cursor| {
-            let (sessions, head, pattern) = (sessions.clone(), head.clone(), pattern.clone());
+            let sessions = sessions.clone();
+            let head = head.clone();
+            let pattern = pattern.clone();
             let counting = std::mem::replace(&mut counting, Counting::Uncounted);
             async move {
                 let Some(cursor) = cursor else { return Ok(None) };

@@ -23,7 +23,8 @@ use crate::memory::Meter;
 
 /// Serves a connection until the client closes it.
 pub(in crate::doors) async fn serve_guest(lobby: Arc<Lobby>, connection: Connection) {
-    let (peer, local) = (connection.peer, connection.local);
+    let peer = connection.peer;
+    let local = connection.local;
     let meter = Meter::new(&lobby.runtime_settings.memory, peer);
     let guest =
         Arc::new(Guest { lobby, peer, local, meter: meter.clone(), sessions: OnceLock::new() });
@@ -47,7 +48,8 @@ impl Guest {
         let urgency = if is_probe { Urgency::AtOnce } else { Urgency::Patient };
         let router = if let Some(inside) = self.lobby.wait(urgency).await {
             let sessions = self.sessions.get_or_init(|| {
-                let (context, meter) = (inside.context.clone(), self.meter.clone());
+                let context = inside.context.clone();
+                let meter = self.meter.clone();
                 Arc::new(Sessions::with_meter(context, self.peer, self.local, meter))
             });
             request.extensions_mut().insert(sessions.clone());

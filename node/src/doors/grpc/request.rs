@@ -62,7 +62,8 @@ async fn checked(
     if !method.starts_with("Kv/") && !method.starts_with("KeyRange/") {
         return Ok(request);
     }
-    let ((head, body), bounds) = (request.into_parts(), sessions.bounds());
+    let (head, body) = request.into_parts();
+    let bounds = sessions.bounds();
     let framed = read(body, bounds, kept).await?;
     let Some(path) = path else { return Ok(Request::from_parts(head, framed.into())) };
     let most = bounds.values() / 4;
@@ -75,7 +76,8 @@ async fn checked(
 
 /// Reads the first message of a body, with its prefix.
 async fn read(body: Body, bounds: Bounds, kept: &mut Kept<'_>) -> Result<Vec<u8>, Status> {
-    let (mut pieces, mut framed) = (body.into_data_stream(), Vec::new());
+    let mut pieces = body.into_data_stream();
+    let mut framed = Vec::new();
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|error| Status::cancelled(error.to_string()))?;
         kept.add(piece.len());

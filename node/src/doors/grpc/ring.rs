@@ -31,7 +31,8 @@ impl proto::ring_server::Ring for Ring {
 }
 
 async fn change<T>(request: &Request<T>, words: &[&str]) -> Changed {
-    let (sessions, headers) = (sessions(request), request.metadata().clone().into_headers());
+    let sessions = sessions(request);
+    let headers = request.metadata().clone().into_headers();
     let mut session = sessions.session(&headers).await.map_err(status)?;
     let epoch = session.change_ring(words).await.map_err(status)?;
     Ok(Response::new(RingResponse { epoch }))

@@ -79,7 +79,8 @@ fn responses(update: Update) -> Vec<WatchResponse> {
 
 fn change(changed: KeyChange) -> Change {
     let KeyChange { place, kind, key, ends_at, partition } = changed;
-    let (mut value, mut collection) = (None, None);
+    let mut value = None;
+    let mut collection = None;
     let kind = match kind {
         ChangeKind::Set(new) => {
             value = new;
@@ -94,7 +95,10 @@ fn change(changed: KeyChange) -> Change {
         ChangeKind::Expired => Kind::Expired,
         ChangeKind::Cleared => Kind::Cleared,
     };
-    let (kind, ends_at_ms, partition, index) = (kind.into(), ends_at, partition.0, place);
+    let kind = kind.into();
+    let ends_at_ms = ends_at;
+    let partition = partition.0;
+    let index = place;
     Change { kind, key, value, ends_at_ms, partition, index, collection }
 }
 

@@ -73,7 +73,8 @@ impl Reports {
     /// Why a rolling restart has to wait for a node that runs. `has_outage`: another problem says
     /// already that partitions have no leader.
     pub(super) fn problem(&self, node: NodeId, has_outage: bool) -> Option<String> {
-        let (id, feed) = (node.0, self.feed(node));
+        let id = node.0;
+        let feed = self.feed(node);
         let is_stalled = || self.by_node.values().any(|it| it.stalled_nodes.contains(&id));
         let reason = match self.verdict(node) {
             Some(own) if has_outage && own.refilling + own.lagging == 0 && !own.disk_stalled => {
@@ -111,7 +112,8 @@ impl Reports {
     pub(super) fn disk_problems(&self) -> impl Iterator<Item = String> {
         self.by_node.iter().filter_map(|(leader, stats)| {
             let (follower, feed) = stats.feeds.iter().max_by_key(|(_, it)| it.lacks_disk_bytes)?;
-            let (leader, more) = (leader.0, DecimalBytes(feed.lacks_disk_bytes));
+            let leader = leader.0;
+            let more = DecimalBytes(feed.lacks_disk_bytes);
             (more.0 > 0).then(|| {
                 format!("node {leader} needs {more} more disk to keep what node {follower} lacks")
             })
@@ -153,7 +155,9 @@ mod tests {
 
     #[test]
     fn a_node_that_is_behind_is_named_with_its_progress() {
-        let (sent_bytes, left_bytes, seconds_left) = (500_000_000, 1_500_000_000, Some(12));
+        let sent_bytes = 500_000_000;
+        let left_bytes = 1_500_000_000;
+        let seconds_left = Some(12);
         let feed = FeedFacts { sent_bytes, left_bytes, seconds_left, ..FeedFacts::default() };
         let rest = "(1.50 GB to go, about 12 seconds left): stop no other node yet";
         let refilled = CatchUpFacts { refilling: 2, ..CatchUpFacts::default() };

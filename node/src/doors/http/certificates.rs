@@ -35,7 +35,8 @@ pub(super) fn expiries(stats: &BTreeMap<NodeId, Option<Value>>, now: WallTime) -
             if left >= NOTICE_S {
                 continue;
             }
-            let (verb, at) = (if left == 0 { "expired" } else { "expires" }, WallTime(at * 1_000));
+            let verb = if left == 0 { "expired" } else { "expires" };
+            let at = WallTime(at * 1_000);
             all.push(Expiry {
                 text: format!(
                     "a certificate in {setting} of node {node} {verb} at {}: replace the file, \

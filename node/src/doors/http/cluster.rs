@@ -76,7 +76,8 @@ pub(super) fn members(context: &Context) -> Value {
 /// `GET /nodes`: the nodes in the ring. A dead one is in it until others take its place.
 pub(super) async fn nodes(State(context): State<Arc<Context>>, _: Authenticated) -> Json<Value> {
     let members = context.status.members();
-    let (leaders, ring) = (leaders(&context), context.status.ring());
+    let leaders = leaders(&context);
+    let ring = context.status.ring();
     let nodes: Vec<_> = members
         .iter()
         .filter(|(node, _)| !matches!(ring.member(**node), Some((_, ring::State::Away))))

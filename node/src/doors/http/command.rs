@@ -24,7 +24,8 @@ pub(super) async fn run(
     headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
-    let (headers, bounds) = (with_ack(headers, request.uri()), sessions.bounds());
+    let headers = with_ack(headers, request.uri());
+    let bounds = sessions.bounds();
     let words: Words = body::read(&sessions, request, bounds.request).await?;
     if words.has_more() {
         return Err(body::too_large(format!("A command has at most {MOST_ARGUMENTS} arguments")));

@@ -81,7 +81,8 @@ fn parse_line(line: &str) -> Option<(String, CommandStats)> {
 fn parse_histogram(pair: &[Answer]) -> Option<(String, [u64; BUCKETS])> {
     let [Answer::Bulk(name), Answer::Array(fields)] = pair else { return None };
     let Some(Answer::Array(buckets)) = fields.last() else { return None };
-    let (mut latency, mut below) = ([0; BUCKETS], 0);
+    let mut latency = [0; BUCKETS];
+    let mut below = 0;
     for bucket in buckets.chunks(2) {
         let &[Answer::Integer(bound), Answer::Integer(calls)] = bucket else { return None };
         *latency.get_mut(bound.checked_ilog2()? as usize)? = calls.abs_diff(below);

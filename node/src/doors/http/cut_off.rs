@@ -112,7 +112,8 @@ impl Probed {
     }
 
     fn diagnosis(&self, NodeId(node): NodeId) -> Option<String> {
-        let (words, port) = (self.words.as_ref()?, self.nodes_port);
+        let words = self.words.as_ref()?;
+        let port = self.nodes_port;
         if words.contains(LOADING) || words.ends_with(&Obstacle::Stopping.to_string()) {
             return None;
         }

@@ -64,7 +64,8 @@ impl Survey {
         add_fingerprints(context, &mut own);
         stats.insert(context.node, Some(own));
 
-        let (status, ring) = (&context.status, context.status.ring());
+        let status = &context.status;
+        let ring = context.status.ring();
         let mut nodes: BTreeMap<NodeId, Known> = BTreeMap::new();
         for (node, stats) in &mut stats {
             let Some(stats) = stats.as_mut().and_then(Value::as_object_mut) else { continue };
@@ -122,7 +123,8 @@ pub(in crate::doors) async fn watch(context: Arc<Context>) {
 
 /// The next node in the circle of those that have all compared settings, and report them.
 fn next_node(context: &Context) -> Option<NodeId> {
-    let (status, ring) = (&context.status, context.status.ring());
+    let status = &context.status;
+    let ring = context.status.ring();
     let members = status.members().into_iter();
     let reachable = members.filter(|(_, it)| cluster::is_up(it.liveness) && it.ports.http > 0);
     reachable

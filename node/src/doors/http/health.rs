@@ -59,7 +59,8 @@ pub(super) async fn caught_up(State(context): State<Arc<Context>>) -> Response {
 
 async fn answer(context: &Context, demand: Demand) -> Response {
     let Health { obstacle, without_leader } = context.health().await;
-    let (replication, catch_up) = (context.status.replication(), context.status.catch_up.facts());
+    let replication = context.status.replication();
+    let catch_up = context.status.catch_up.facts();
     let shortfall = match demand {
         Demand::NothingInFounding | Demand::Nothing => None,
         Demand::HasCaughtUp => catch_up.reason().filter(|_| !catch_up.has_caught_up),

@@ -120,7 +120,8 @@ impl<'a> Sampler<'a> {
             // The type is an extra, which the user may lack the permission for.
             let kind =
                 self.session.run_uncounted(&[&b"TYPE"[..], name]).await.ok().map(|it| it.to_json());
-            let (key, length) = (key::to_json(tally::shown(name)), name.len());
+            let key = key::to_json(tally::shown(name));
+            let length = name.len();
             let mut row = json!({"key": key, "key_length": length, "type": kind, "bytes": bytes});
             if tally::shown(name).len() < length && length <= MOST_NAME_BYTES {
                 row["whole_key"] = key::to_json(name);
@@ -134,7 +135,8 @@ impl<'a> Sampler<'a> {
     /// Measures the next keys of a partition that gives about `count` in all. Returns its cursor.
     async fn step(&mut self, cursor: u64, count: u64) -> Result<u64, CommandError> {
         self.session.forget_replies();
-        let (from, most) = (cursor.to_string(), count.to_string());
+        let from = cursor.to_string();
+        let most = count.to_string();
         let command = [b"SCAN", from.as_bytes(), b"SAMPLE", most.as_bytes(), self.prefix];
         let parts = match self.session.run_uncounted(&command).await {
             Ok(Answer::Array(parts)) => parts,
@@ -163,11 +165,12 @@ impl<'a> Sampler<'a> {
 
     /// A node of release 0.4 draws no sample. So its next keys stand for the rest of the partition.
     async fn step_at_old_node(&mut self, cursor: u64, count: u64) -> Result<u64, CommandError> {
-        let (pattern, count) = (starts_with(self.prefix), count.min(KEYS));
+        let pattern = starts_with(self.prefix);
+        let count = count.min(KEYS);
         let (next, names) =
             self.session.scan_as(Counting::Uncounted, cursor, &pattern, count).await?;
-        let (rest, visited) =
-            (PLACES - cursor % PLACES, (next % PLACES).saturating_sub(cursor % PLACES));
+        let rest = PLACES - cursor % PLACES;
+        let visited = (next % PLACES).saturating_sub(cursor % PLACES);
         let weight = (rest + visited / 2).checked_div(visited).unwrap_or(1);
         self.has_gaps |= visited > 0;
         for names in names.chunks(STEP) {

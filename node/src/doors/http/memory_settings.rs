@@ -21,8 +21,8 @@ pub(super) struct MemorySettings {
 
 impl MemorySettings {
     pub(super) fn of(context: &Context) -> Self {
-        let (capacities, memory) =
-            (&context.runtime_settings.capacities, &context.runtime_settings.memory);
+        let capacities = &context.runtime_settings.capacities;
+        let memory = &context.runtime_settings.memory;
         Self {
             maxmemory: capacities.max_memory(),
             derived_maxmemory: capacities.derived(),
@@ -48,7 +48,8 @@ impl MemorySettings {
 pub(super) fn limits_differ(nodes: &[&MemorySettings]) -> bool {
     let set = || nodes.iter().map(|it| it.maxmemory).filter(|bytes| *bytes > 0);
     let limits = || nodes.iter().map(|it| it.limit());
-    let (least, most) = (limits().min().unwrap_or(0), limits().max().unwrap_or(0));
+    let least = limits().min().unwrap_or(0);
+    let most = limits().max().unwrap_or(0);
     set().min() != set().max() || most - least > most / TRIFLE_PART
 }
 

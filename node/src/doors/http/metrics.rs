@@ -382,7 +382,8 @@ const FEED_ROWS: [FeedRow; 3] = [
 ];
 
 fn catch_up_metrics(page: &mut Page, context: &Context) {
-    let (own, feeds) = (context.status.catch_up.facts(), context.status.catch_up.feeds());
+    let own = context.status.catch_up.facts();
+    let feeds = context.status.catch_up.feeds();
     let help = "1 while this node counts for all its majorities, so that another one may stop.";
     page.single("caught_up", "gauge", help, u8::from(own.caught_up));
     let help = "1 while the disk of this node does not answer.";

@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn pages_of_other_sites_change_nothing() {
-        let (flags, host) = (Flags::default(), "localhost:8001");
+        let flags = Flags::default();
+        let host = "localhost:8001";
         for origin in ["http://shop.example", "http://localhost:3000", "null"] {
             assert!(!passes(&flags, &Method::POST, host, Some(origin)), "{origin}");
             assert!(!passes(&flags, &Method::DELETE, host, Some(origin)), "{origin}");

@@ -213,8 +213,11 @@ impl<'a> Outline<'a> {
         kind: Kind,
         count: u64,
     ) -> Result<Vec<Row>, CommandError> {
-        let (last, count) = ((count - 1).to_string(), count.to_string());
-        let (name, last, count) = (self.name, last.as_bytes(), count.as_bytes());
+        let last = (count - 1).to_string();
+        let count = count.to_string();
+        let name = self.name;
+        let last = last.as_bytes();
+        let count = count.as_bytes();
         let command: Vec<&[u8]> = match kind {
             Kind::String => vec![b"GETRANGE", name, b"0", last],
             Kind::List => vec![b"LRANGE", name, b"0", last],

@@ -45,7 +45,8 @@ impl Problem {
 
     /// The error as an HTML page.
     pub(super) fn page(self) -> Response {
-        let (title, detail) = (self.title(), escape(&self.detail));
+        let title = self.title();
+        let detail = escape(&self.detail);
         let hint = match self.status {
             StatusCode::UNAUTHORIZED => {
                 "Load this page again to be asked for a user and a password."

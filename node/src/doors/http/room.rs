@@ -23,7 +23,8 @@ pub(super) fn own_stats(context: &Context, engines: &[EngineFacts]) -> Value {
     let report = memory(context, engines);
     let disk = context.runtime_settings.retention().disk_use();
     let holder = |holder: Holder| {
-        let (bytes, share) = (report.held.by(holder), report.budget.share(holder));
+        let bytes = report.held.by(holder);
+        let share = report.budget.share(holder);
         (holder.name(), json!({"bytes": bytes, "share": share}))
     };
     own(engines).map_or(Value::Null, |(room, full)| {

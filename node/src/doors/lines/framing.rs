@@ -113,7 +113,8 @@ mod tests {
     fn an_object_may_arrive_in_any_pieces() {
         let request = br#"{"a": "}\"\\", "b": [{}]}"#;
         for cut in 0..request.len() {
-            let (mut framing, (first, second)) = (Framing::default(), request.split_at(cut));
+            let mut framing = Framing::default();
+            let (first, second) = request.split_at(cut);
             assert_eq!([framing.end_in(first), framing.end_in(second)], [None, Some(second.len())]);
         }
     }

@@ -156,7 +156,8 @@ async fn run(
         _ => {
             let span = request.ttl.and_then(text::span).ok_or(INVALID_TTL)?;
             let found = session.expire(name, span).await.map_err(|why| explain(&why))?;
-            let (message, ttl) = ("Expiration set successfully", in_seconds(span));
+            let message = "Expiration set successfully";
+            let ttl = in_seconds(span);
             let done = || json!({"message": message, "key": key, "ttl": ttl});
             found.then(done).ok_or_else(missing)
         }
@@ -174,7 +175,8 @@ fn stored(json: &str) -> Result<String, String> {
         return serde_json::from_str(json).map_err(invalid);
     }
     // Only strings are parsed, so numbers keep their digits.
-    let (mut stored, mut rest) = (String::new(), json);
+    let mut stored = String::new();
+    let mut rest = json;
     loop {
         let (plain, quoted) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
         stored.extend(plain.split_ascii_whitespace());
@@ -293,7 +295,9 @@ async fn led_keys(client: &mut Client) -> Result<(Vec<Vec<u8>>, bool), CommandEr
     client.hang_up.check_read()?;
     let status = client.context.status.clone();
     let node = client.context.node;
-    let (mut keys, mut cursor, mut escaped) = (Vec::new(), 0, 0);
+    let mut keys = Vec::new();
+    let mut cursor = 0;
+    let mut escaped = 0;
     loop {
         let counting = if cursor == 0 { Counting::Counted } else { Counting::Uncounted };
         let (next, found) = client.session.scan_as(counting, cursor, b"*", SCAN_COUNT).await?;

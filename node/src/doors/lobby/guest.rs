@@ -105,13 +105,15 @@ impl Guest {
 
     /// Holds the requests until they may run, or until the first one needs a reply.
     pub(in crate::doors) async fn wait(&mut self, dialect: &impl Dialect) -> Outcome {
-        let (lobby, mut arrived_at) = (self.held.lobby.clone(), None);
+        let lobby = self.held.lobby.clone();
+        let mut arrived_at = None;
         if let Some(inside) = lobby.inside().filter(|_| self.is_late) {
             return Outcome::Admitted(inside);
         }
         loop {
             self.fill().await;
-            let (all, first) = (self.held.all(), self.held.first());
+            let all = self.held.all();
+            let first = self.held.first();
             if self.has_ended && all.is_empty() {
                 return Outcome::Gone;
             }
@@ -173,7 +175,8 @@ impl Guest {
     /// Replies to the first request. After a refusal, no other request of its pipeline runs,
     /// because libraries send the whole pipeline again. Returns whether the connection goes on.
     async fn reply(&mut self, dialect: &mut impl Conversation) -> bool {
-        let (mut out, mut has_refused) = (Vec::new(), false);
+        let mut out = Vec::new();
+        let mut has_refused = false;
         let goes_on = loop {
             match dialect.reply(self.held.all(), &mut out) {
                 Replied::Answered(used) if !has_refused => {
@@ -210,7 +213,8 @@ impl Guest {
     }
 
     async fn send(&mut self, out: &mut Vec<u8>) -> bool {
-        let (stream, bytes) = (&mut self.connection.stream, std::mem::take(out));
+        let stream = &mut self.connection.stream;
+        let bytes = std::mem::take(out);
         let send = async {
             stream.write_all(&bytes).await?;
             stream.flush().await
@@ -224,7 +228,8 @@ impl Guest {
     }
 
     fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let (mut piece, mut news) = ([0; MODEST_BYTES], Poll::Pending);
+        let mut piece = [0; MODEST_BYTES];
+        let mut news = Poll::Pending;
         while !self.has_ended && !self.held.is_full() {
             match net::poll_read(&mut self.connection.stream, context, &mut piece) {
                 Poll::Pending => break,

@@ -89,7 +89,8 @@ impl Dialect for Client<'_> {
 
 impl Conversation for Client<'_> {
     fn reply(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Replied {
-        let (mut buffer, reply) = (ArgsBuffer::default(), &mut Reply::new(out, self.proto));
+        let mut buffer = ArgsBuffer::default();
+        let reply = &mut Reply::new(out, self.proto);
         let used = match parse(bytes, &mut buffer, usize::MAX) {
             Ok(Parsed::Command { used }) => used,
             Ok(Parsed::Incomplete { .. }) => return Replied::Incomplete,
@@ -175,7 +176,8 @@ impl Client<'_> {
             Some(b"3") => Proto::Resp3,
             Some(_) => return None,
         };
-        let (mut at, mut is_admitted) = (2, self.is_admitted);
+        let mut at = 2;
+        let mut is_admitted = self.is_admitted;
         while let Some(option) = args.get(at) {
             if option.eq_ignore_ascii_case(b"auth")
                 && self.knows(args.get(at + 1)?, args.get(at + 2)?)

@@ -38,7 +38,8 @@ impl Disconnects {
     pub(super) fn take(&mut self) -> impl Iterator<Item = u32> {
         let generations = &self.generations;
         self.queue.take().into_iter().filter_map(move |key| {
-            let (generation, id) = ((key >> 32) as u32, key as u32);
+            let generation = (key >> 32) as u32;
+            let id = key as u32;
             (generations[id as usize] == generation).then_some(id)
         })
     }

@@ -45,7 +45,8 @@ impl Clients {
         let replay = client.replay.as_mut().expect("the caller has looked");
         let connection = client.connection.as_mut().expect("the caller has looked");
         if replay.untaken > 0 {
-            let (bytes, most) = (&connection.unused[..replay.untaken], self.limits.command_bytes);
+            let bytes = &connection.unused[..replay.untaken];
+            let most = self.limits.command_bytes;
             let (used, _) = request_all(turn, ClientId(id), bytes, &mut self.args, most);
             replay.untaken -= used;
             connection.used(used);

@@ -33,14 +33,16 @@ impl Clients {
     /// Measures the next sockets. An idle engine with empty ones measures none.
     pub(in crate::engine) fn measure_sockets(&mut self, input_share: usize, now: Instant) {
         let Sweep { next, due, found, has_skipped, .. } = self.sweep;
-        let (places, traffic) = (self.open.capacity(), self.received + self.sent);
+        let places = self.open.capacity();
+        let traffic = self.received + self.sent;
         if next >= places {
             if traffic != self.sweep.traffic || found != net::Buffered::default() || has_skipped {
                 self.sweep = Sweep { due: due.plus(SWEEP_EVERY), traffic, ..Sweep::default() };
             }
         } else if now > due {
             let end = places.min(next + (now.since(due).min(SWEEP_EVERY).0 / EACH.0) as usize);
-            (self.sweep.next, self.sweep.due) = (end, now);
+            self.sweep.next = end;
+            self.sweep.due = now;
             (next..end).for_each(|id| self.measure_socket(id, input_share));
         }
     }

@@ -56,7 +56,8 @@ impl IoThreads {
     /// Adds a thread for these engines, and returns the task that it has to run.
     pub(crate) fn add(&mut self, engines: &[Arc<Inbox>]) -> impl Future<Output = ()> + use<> {
         // The limit of open files bounds this channel.
-        let ((arrivals, arriving), ready) = (mpsc::unbounded_channel(), Arc::default());
+        let (arrivals, arriving) = mpsc::unbounded_channel();
+        let ready = Arc::default();
         self.handles.push(Handle { arrivals, ready: Arc::clone(&ready) });
         Thread::new(arriving, ready, engines.to_vec()).run()
     }

@@ -37,7 +37,8 @@ impl Pace {
         if window != self.window {
             let active = if window == self.window + 1 { self.clients } else { 0 };
             self.distance = Span(active * EACH.0).min(LONGEST);
-            (self.window, self.clients) = (window, 0);
+            self.window = window;
+            self.clients = 0;
         }
         for token in tokens {
             let Token::Client(id) = *token else { continue };
@@ -69,7 +70,8 @@ mod tests {
             (200, 2, 0, None),
             (900, 1, 0, Some(250)),
         ] {
-            let (mut pace, now) = (Pace::default(), Instant(windows_later * WINDOW.0));
+            let mut pace = Pace::default();
+            let now = Instant(windows_later * WINDOW.0);
             let tokens: Vec<_> = (0..clients).cycle().take(1_000).map(Token::Client).collect();
             pace.note(&tokens, Instant(0));
             pace.note(&tokens[..1], now);

@@ -47,7 +47,8 @@ impl Socket {
         let mut mailbox = shared.mailbox();
         outgoing.append(&mut mailbox.queued);
         mailbox.taken = unsent(outgoing, stream);
-        let (room, was_broken) = (mailbox.received.room(), mailbox.is_broken);
+        let room = mailbox.received.room();
+        let was_broken = mailbox.is_broken;
         let ending = mailbox.ending.take();
         drop(mailbox);
 

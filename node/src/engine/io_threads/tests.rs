@@ -24,7 +24,8 @@ struct Engine {
 
 impl Engine {
     fn new() -> Self {
-        let (inbox, mut threads) = (Inbox::new(), IoThreads::default());
+        let inbox = Inbox::new();
+        let mut threads = IoThreads::default();
         tokio::spawn(threads.add(std::slice::from_ref(&inbox)));
         let memory = Memory::new(Budget::default(), 1, 1 << 20);
         memory.limit_clients(INPUT_SHARE as u64);
@@ -66,7 +67,8 @@ async fn read_all(mut client: TcpStream) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_thread_reads_only_as_much_as_the_share_for_input_allows() {
-    let (mut engine, sent) = (Engine::new(), pattern(20_000));
+    let mut engine = Engine::new();
+    let sent = pattern(20_000);
     let mut others = engine.memory.input.claim(Arc::default());
     for (held_by_others, ahead) in [(0, sent.len()), (INPUT_SHARE, MODEST_BYTES)] {
         others.set(held_by_others);
@@ -74,7 +76,8 @@ async fn a_thread_reads_only_as_much_as_the_share_for_input_allows() {
         let mut arena = Arena::new();
         while arena.len() < sent.len() {
             engine.wait(&connection).await;
-            let (before, claimed) = (arena.len(), engine.held() - held_by_others);
+            let before = arena.len();
+            let claimed = engine.held() - held_by_others;
             while connection.read(&mut arena, usize::MAX).0 != ReadOutcome::Nothing {}
             assert!(arena.len() - before <= claimed.clamp(MODEST_BYTES, ahead));
         }
@@ -84,7 +87,8 @@ async fn a_thread_reads_only_as_much_as_the_share_for_input_allows() {
 
 #[tokio::test]
 async fn all_but_short_replies_count_until_they_are_written() {
-    let (mut engine, long) = (Engine::new(), pattern(3 << 20));
+    let mut engine = Engine::new();
+    let long = pattern(3 << 20);
     let (mut connection, client) = engine.accept(b"").await;
     connection.send(b"short").unwrap();
     assert_eq!(connection.unsent_len(), 0);
@@ -106,7 +110,8 @@ async fn all_but_short_replies_count_until_they_are_written() {
 /// The core sends `UNKNOWN` to an evicted client only if it has no unread output.
 #[tokio::test]
 async fn replies_that_wait_for_the_thread_are_not_unread_and_precede_a_close() {
-    let (mut engine, reply) = (Engine::new(), pattern(2 * MODEST_BYTES));
+    let mut engine = Engine::new();
+    let reply = pattern(2 * MODEST_BYTES);
     let (mut connection, client) = engine.accept(b"GET k\r\nINCR n\r\n").await;
     engine.wait(&connection).await;
     connection.send(&reply).unwrap();
@@ -121,7 +126,8 @@ async fn replies_that_wait_for_the_thread_are_not_unread_and_precede_a_close() {
 
 #[tokio::test]
 async fn replies_are_unread_once_the_socket_refuses_them() {
-    let (mut engine, reply) = (Engine::new(), pattern(2 * MODEST_BYTES));
+    let mut engine = Engine::new();
+    let reply = pattern(2 * MODEST_BYTES);
     let (mut connection, _client) = engine.accept(b"GET k\r\n").await;
     engine.wait(&connection).await;
     while connection.has_sent_all() {

@@ -42,7 +42,8 @@ impl Thread {
 
     /// Serves sockets until all engines have ended, and their last replies are written.
     pub(super) async fn run(mut self) {
-        let (mut tokens, mut buffer) = (Vec::new(), vec![0; MOST_AHEAD_BYTES]);
+        let mut tokens = Vec::new();
+        let mut buffer = vec![0; MOST_AHEAD_BYTES];
         loop {
             let flow = poll_fn(|context| self.poll_work(context, &mut tokens)).await;
             for batch in tokens.chunks(BATCH) {
@@ -82,7 +83,8 @@ impl Thread {
             Err(error) => {
                 tracing::warn!(%error, "an I/O thread cannot take a client");
                 let mailbox = &mut *shared.mailbox();
-                (mailbox.received.end, mailbox.is_broken) = (Some(Err(error.kind())), true);
+                mailbox.received.end = Some(Err(error.kind()));
+                mailbox.is_broken = true;
                 shared.engine.notify();
             }
         }

@@ -35,7 +35,8 @@ pub(crate) struct Download {
 impl Download {
     pub(crate) fn open(bucket: Bucket, key: String) -> io::Result<Self> {
         let (meta, rest) = get(&bucket, &key, GetOptions::new())?;
-        let (bytes, tag) = (meta.size, meta.e_tag.ok_or_else(Failure::not_s3)?);
+        let bytes = meta.size;
+        let tag = meta.e_tag.ok_or_else(Failure::not_s3)?;
         Ok(Self { bucket, key, tag, bytes, received: 0, piece: Bytes::new(), rest: Some(rest) })
     }
 
@@ -47,7 +48,9 @@ impl Download {
     /// Goes back to the first byte.
     pub(crate) fn rewind(&mut self) {
         if self.received > 0 {
-            (self.received, self.piece, self.rest) = (0, Bytes::new(), None);
+            self.received = 0;
+            self.piece = Bytes::new();
+            self.rest = None;
         }
     }
 

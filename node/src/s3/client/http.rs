@@ -76,7 +76,8 @@ impl Transport {
     pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
         let bytes = request.body().content_length() as u64;
         let limit = SILENCE + Duration::from_secs(bytes / SLOWEST_BYTES_PER_S);
-        let (deadline, mut pause) = (Instant::now() + TIMEOUTS * limit, FIRST_PAUSE);
+        let deadline = Instant::now() + TIMEOUTS * limit;
+        let mut pause = FIRST_PAUSE;
         for _ in 1..self.attempts {
             match self.attempt(request.clone(), limit).await {
                 Err(failure) if failure.is_transient && Instant::now() < deadline => {}
@@ -94,8 +95,8 @@ impl Transport {
         limit: Duration,
     ) -> Result<HttpResponse, Failure> {
         let route = self.routes.to(request.uri())?;
-        let (peer, is_streamed) =
-            (route.to_string(), request.extensions().get::<Streamed>().is_some());
+        let peer = route.to_string();
+        let is_streamed = request.extensions().get::<Streamed>().is_some();
         let reply = within(limit, route.send(request)).await;
         let (head, body) = reply.map_err(|it| Failure::of_connection(&peer, &it))?.into_parts();
         let body = with_time_limit(body, peer);

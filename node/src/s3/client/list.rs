@@ -48,7 +48,8 @@ pub(super) struct Unfinished {
 impl Bucket {
     /// All objects whose keys begin with `prefix`.
     pub(crate) fn list(&self, prefix: &str) -> io::Result<Vec<Listed>> {
-        let (mut all, mut query) = (Vec::new(), "list-type=2".to_owned());
+        let mut all = Vec::new();
+        let mut query = "list-type=2".to_owned();
         loop {
             let page = self.page(prefix, &query)?;
             all.extend(page.contents.into_iter().map(|entry| {

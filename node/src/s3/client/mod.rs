@@ -55,7 +55,8 @@ struct Object {
 impl Bucket {
     /// Checks the variables, and prepares requests to the bucket of an address. Sends none yet.
     pub(crate) fn open(address: &Address) -> io::Result<Self> {
-        let (url, region) = (address.bucket.clone(), address.region.clone());
+        let url = address.bucket.clone();
+        let region = address.region.clone();
         let transport = Transport::from_variables()?;
         let credentials = Credentials::from_variables(&region, &transport)?;
         Ok(Self { url, region, credentials, transport })

@@ -172,7 +172,8 @@ async fn tunnel(tcp: TcpStream, proxy: &Intercept, server: &Uri) -> io::Result<T
 
 /// Completes the head of a request for its receiver: a proxy gets the whole URL, a server the path.
 fn address(request: &mut HttpRequest, proxy: Option<&Intercept>) -> io::Result<()> {
-    let (url, length) = (request.uri().clone(), request.body().content_length());
+    let url = request.uri().clone();
+    let length = request.body().content_length();
     let host = url.authority().map_or("", |it| it.as_str()).parse().map_err(io::Error::other)?;
     request.headers_mut().insert(HOST, host);
     if matches!(*request.method(), Method::POST | Method::PUT) {

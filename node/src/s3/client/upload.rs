@@ -43,7 +43,8 @@ impl Upload {
     pub(crate) fn begin(bucket: Bucket, key: String) -> io::Result<Self> {
         let begun = bucket.call(&key, async |it| it.folder.create_multipart(&it.name).await);
         let id = begun.map_err(|error| explain(error, &bucket, &key))?;
-        let (filling, tags) = (Vec::new(), Vec::new());
+        let filling = Vec::new();
+        let tags = Vec::new();
         Ok(Self { bucket, key, id, filling, travelling: None, parts: 0, tags, is_complete: false })
     }
 
@@ -51,7 +52,8 @@ impl Upload {
     pub(crate) fn finish(mut self) -> io::Result<()> {
         self.send_part()?;
         self.await_part()?;
-        let (id, tags) = (self.id.clone(), self.tags.clone());
+        let id = self.id.clone();
+        let tags = self.tags.clone();
         self.bucket.call(&self.key, |it| async move {
             it.folder.complete_multipart(&it.name, &id, tags).await
         })?;
@@ -64,8 +66,11 @@ impl Upload {
         if self.parts == MOST_PARTS {
             return Err(io::Error::other("the object is too large for S3"));
         }
-        let (bucket, key, id) = (self.bucket.clone(), self.key.clone(), self.id.clone());
-        let (index, part) = (self.parts.into(), take(&mut self.filling));
+        let bucket = self.bucket.clone();
+        let key = self.key.clone();
+        let id = self.id.clone();
+        let index = self.parts.into();
+        let part = take(&mut self.filling);
         self.parts += 1;
         self.travelling = Some(Task::start(async move {
             let object = bucket.object(&key, checksum(&part))?;

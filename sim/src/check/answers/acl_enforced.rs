@@ -96,7 +96,8 @@ mod tests {
     use super::*;
 
     fn check(user: &str, writes: bool) -> usize {
-        let (mut store, mut found) = (Store::new(7), Violations::default());
+        let mut store = Store::new(7);
+        let mut found = Violations::default();
         let users = [("a", "on ~* +@all"), ("b", "on ~* +@all -@write"), ("c", "off -@all")];
         for (name, rules) in users {
             let key = Key { keyspace: Keyspace::USERS, name: name.as_bytes() };

@@ -123,7 +123,8 @@ impl AppendedOnce {
         list: &[usize],
         losses: &Losses,
     ) -> Result<(), String> {
-        let (read, shown) = (self.commands[number], self.writes_in(list)?);
+        let read = self.commands[number];
+        let shown = self.writes_in(list)?;
         let key = JOURNALS[read.journal];
         let earliest = Moment(read.sent.0.saturating_sub(read.stale.map_or(0, |span| span.0)));
         for (other, write) in self.commands.iter().enumerate() {
@@ -154,7 +155,8 @@ impl AppendedOnce {
                 let Command { sent, outcome, .. } = self.commands[number];
                 matches!(outcome, Outcome::Applied(known) if losses.excuses(key, (sent, known)))
             };
-            let (one, other) = (longest[index], list[index]);
+            let one = longest[index];
+            let other = list[index];
             if !is_lost(one) && !is_lost(other) {
                 return Err(format!(
                     "one `LRANGE` shows {one} at index {index}, and another {other}"
@@ -169,12 +171,14 @@ impl AppendedOnce {
 
     /// The writes in a list, if each is there once, whole and in the order of its connection.
     fn writes_in(&self, list: &[usize]) -> Result<BTreeSet<usize>, String> {
-        let (mut shown, mut last_of) = (BTreeSet::new(), BTreeMap::new());
+        let mut shown = BTreeSet::new();
+        let mut last_of = BTreeMap::new();
         for run in list.chunk_by(PartialEq::eq) {
             let number = run[0];
             let write = self.commands.get(number).ok_or("it has an element of no write")?;
             if !shown.insert(number) || run.len() != write.elements {
-                let (count, wanted) = (list.iter().filter(|it| **it == number), write.elements);
+                let count = list.iter().filter(|it| **it == number);
+                let wanted = write.elements;
                 let count = count.count();
                 return Err(format!(
                     "element {number} is there {count} times, not {wanted} in a row"
@@ -205,7 +209,8 @@ mod tests {
 
     /// Write 0 has two elements, write 1 has one, and write 2 is refused. Then clients read.
     fn check(lists: &[&str]) -> Result<(), String> {
-        let (mut checker, losses) = (AppendedOnce::default(), &Losses::default());
+        let mut checker = AppendedOnce::default();
+        let losses = &Losses::default();
         for (elements, answer) in [(2, "*0\r\n"), (1, ":3\r\n"), (1, "-TRYAGAIN\r\n")] {
             let number = checker.next_number();
             checker.appends(Moment(1), 0, 0, elements);

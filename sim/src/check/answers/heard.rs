@@ -126,7 +126,8 @@ impl Heard {
                     && since != self.settings.first().map(|it| it.1),
             ) || losses.excuses(&format!("event:{number}"), flight)
             {
-                (event.is_void, event.partition) = (true, None);
+                event.is_void = true;
+                event.partition = None;
             }
         }
     }
@@ -157,7 +158,9 @@ impl Heard {
 
     /// A client sends SUBSCRIBE.
     pub fn subscribes(&mut self, client: usize, name: &'static str) {
-        let (told, state, heard) = (None, State::Open, Vec::new());
+        let told = None;
+        let state = State::Open;
+        let heard = Vec::new();
         self.subscriptions.push(Subscription { client, name, told, state, heard });
     }
 
@@ -225,7 +228,8 @@ impl Heard {
 
     /// A node leads a partition from now on.
     pub fn leads(&mut self, at: Moment, partition: PartitionId, node: usize) {
-        let (until, crashed) = (None, false);
+        let until = None;
+        let crashed = false;
         self.leaderships.push(Leadership { partition, node, from: at, until, crashed });
     }
 

@@ -211,8 +211,8 @@ impl Linearizable {
         let floor = self.floor_of(id, operation);
         if let Some(floor) = floor.filter(|floor| floor.order > copies.last) {
             found.report(NAME, || {
-                let (read, newer) =
-                    (history.show_answered(operation), history.show_writer(floor.token));
+                let read = history.show_answered(operation);
+                let newer = history.show_writer(floor.token);
                 format!("{read}, which is stale: the later {newer} was acknowledged or read before")
             });
         }
@@ -235,12 +235,13 @@ impl Linearizable {
     fn saw_nothing(&mut self, id: OperationId, history: &History, found: &mut Violations) {
         let operation = history.operation(id);
         let key = self.key_mut(operation.key);
-        let (deletes_open, deleted_at) = (key.deletes_open, key.deleted_at);
+        let deletes_open = key.deletes_open;
+        let deleted_at = key.deleted_at;
         let Some(floor) = self.floor_of(id, operation) else { return };
         if deletes_open == 0 && deleted_at < floor.invoked_at {
             found.report(NAME, || {
-                let (read, write) =
-                    (history.show_answered(operation), history.show_writer(floor.token));
+                let read = history.show_answered(operation);
+                let write = history.show_writer(floor.token);
                 format!("{read}, but {write} was acknowledged or read before, and not deleted")
             });
         }

@@ -67,9 +67,12 @@ impl LogPace {
         let Some(now) = self.now.filter(|_| view.role == Role::Leader) else { return };
         // A node whose clock is far off goes by those of the others.
         let now = Now { wall: engine.wall(), ..now };
-        let (place, term, index) = ((node, view.partition), view.term, view.last);
+        let place = (node, view.partition);
+        let term = view.term;
+        let index = view.last;
         let previous = self.last.get(&place).copied().filter(|it| it.term == term);
-        let (ring, store) = (engine.ring(), view.store());
+        let ring = engine.ring();
+        let store = view.store();
         let deadline = store.next_deadline();
         let is_calm = !store.has_locks() && ring.reshard().is_none();
         let is_free = is_calm && view.applied == index && deadline.is_none() && !view.keeps_pace();

@@ -74,7 +74,8 @@ impl OneMoment {
         backup: &Backup,
         is_lost: impl Fn(u64) -> bool,
     ) -> Result<(), String> {
-        let (mut has, mut latest) = (BTreeSet::new(), (backup.begun, None));
+        let mut has = BTreeSet::new();
+        let mut latest = (backup.begun, None);
         for &number in &backup.writes {
             let write = self
                 .writes

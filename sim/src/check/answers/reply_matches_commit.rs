@@ -119,7 +119,8 @@ impl ReplyMatchesCommit {
         let Entry::Vacant(vacant) = self.waiting.entry((partition, index, term)) else { return };
         let at = stamp_of(bytes).map(Stamp::wall);
         let whole;
-        let (mut bytes, mut start) = (bytes, bytes.len() - batch::body_of(bytes).len());
+        let mut start = bytes.len() - batch::body_of(bytes).len();
+        let mut bytes = bytes;
         if let Some((part, last)) = part_of_batch(bytes) {
             let (next, parts) = self.parts.entry((partition, term)).or_insert((index, Vec::new()));
             if index < *next {
@@ -135,7 +136,8 @@ impl ReplyMatchesCommit {
                 return;
             }
             whole = std::mem::take(parts);
-            (bytes, start) = (&whole, 0);
+            bytes = &whole;
+            start = 0;
         }
         let mut tokens = Vec::new();
         history::tokens(bytes, |token, place| tokens.push((token, place as u32)));
@@ -177,7 +179,9 @@ impl ReplyMatchesCommit {
                 self.tokens.resize(at + 1, None);
             }
             let order = LogPosition { partition, index, place };
-            let (first, last, done) = (order, order, order);
+            let first = order;
+            let last = order;
+            let done = order;
             let copies = Copies { first, last, done, written_at: written.at };
             let copies = self.tokens[at].get_or_insert(copies);
             copies.last = order;
@@ -275,7 +279,8 @@ impl ReplyMatchesCommit {
                 |it: &LogPosition| format!("index {} of partition {}", it.index.0, it.partition.0);
             let places: Vec<_> = writes.iter().filter(|it| !is_excused(it)).map(show).collect();
             if places.len() > usize::from(!operation.refused()) {
-                let (write, times) = (history.show_answered(operation), places.len());
+                let write = history.show_answered(operation);
+                let times = places.len();
                 found.report(NAME, || {
                     format!("{write}, but is applied {times} times; at {}", places.join(", "))
                 });
@@ -346,7 +351,8 @@ impl ReplyMatchesCommit {
 pub fn shown(writer: &Operation, token: u32, found: &mut Violations) {
     if writer.refused() {
         found.report(NAME, || {
-            let (client, value) = (writer.client, show_bytes(&history::token(token)));
+            let client = writer.client;
+            let value = show_bytes(&history::token(token));
             format!("the write of `{value}` by client {client} was refused, and then read")
         });
     }

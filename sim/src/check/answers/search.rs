@@ -176,9 +176,11 @@ impl<'a> Search<'a> {
 
     fn try_choice(&mut self, call: usize) {
         let operation = self.nodes[call].operation;
-        let (step, open) = (self.steps[operation], self.returns[operation] == END);
+        let step = self.steps[operation];
+        let open = self.returns[operation] == END;
         let last = self.choices.last().expect("it comes after one, or is the first");
-        let (state, place) = (last.state, last.place);
+        let state = last.state;
+        let place = last.place;
         // An unanswered operation makes sense only if another one sees its effect, unless the log
         // has it here.
         if last.after_open && step.is_blind(open) && self.places[operation] <= place {
@@ -242,7 +244,8 @@ impl<'a> Search<'a> {
         last: Option<LogPosition>,
     ) -> (bool, Option<LogPosition>, usize) {
         let operation = self.nodes[call].operation;
-        let (place, answer) = (self.places[operation], self.returns[operation]);
+        let place = self.places[operation];
+        let answer = self.returns[operation];
         let is_late = answer == END && (place.is_none() || place < last);
         (is_late, place, if answer == END { call } else { answer })
     }

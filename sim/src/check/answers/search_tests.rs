@@ -239,7 +239,8 @@ fn the_search_agrees_with_a_trial_of_all_orders() {
         let ids =
             history.by_key()[chance.up_to(history.by_key().len() as u64 - 1) as usize].clone();
         let mut any = || ids[chance.up_to(ids.len() as u64 - 1) as usize];
-        let (falsified, other) = (any(), any());
+        let falsified = any();
+        let other = any();
         let reply = history.operation(other).reply.clone();
         if history.operation(falsified).is_known() && reply != Reply::Unknown {
             history.replace_reply(falsified, reply);

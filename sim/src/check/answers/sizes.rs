@@ -72,10 +72,13 @@ impl Sizes {
             series.started = now;
             series.owed = self.newest.iter().map(|(id, (state, _))| (*id, *state)).collect();
         }
-        let (mut keys, mut all, mut least) = (0, 0, 0);
+        let mut keys = 0;
+        let mut all = 0;
+        let mut least = 0;
         for view in engine.partitions().filter_map(|id| engine.view(id)) {
-            let (id, state, own) =
-                (view.partition, (view.term, view.applied), view.store().live_memory() as u64);
+            let id = view.partition;
+            let state = (view.term, view.applied);
+            let own = view.store().live_memory() as u64;
             let newest = self.newest.entry(id).or_default();
             if view.role == Role::Leader && view.has_caught_up() && state >= newest.0 {
                 *newest = (state, own);
@@ -92,9 +95,11 @@ impl Sizes {
                     own.max(newest.1) + if view.applied < view.last { view.log_bytes } else { 0 };
             }
         }
-        let (mut eventual, mut replicas) = (0, 0);
+        let mut eventual = 0;
+        let mut replicas = 0;
         for view in engine.eventual_views() {
-            (eventual, replicas) = (eventual + view.crdt.live_memory() as u64, replicas + 1);
+            eventual += view.crdt.live_memory() as u64;
+            replicas += 1;
         }
         least += eventual;
         if replicas > 0 {

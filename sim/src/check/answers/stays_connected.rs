@@ -180,8 +180,9 @@ impl StaysConnected {
                     && self.leaders.get(&view.partition).is_some_and(has_led);
                 continue;
             }
-            let (term, history, awaited) =
-                (view.term, view.store().changes().before(), (view.last, now));
+            let term = view.term;
+            let history = view.store().changes().before();
+            let awaited = (view.last, now);
             let known = self.leaders.entry(view.partition).or_insert(Leader {
                 node,
                 term,
@@ -194,7 +195,9 @@ impl StaysConnected {
             let may_fork =
                 known.term < term && (!all_sync || known.term.generation() < term.generation());
             has_gap |= may_fork || known.history < history || known.awaited.1 + OUTAGE <= now;
-            (known.node, known.term, known.history) = (node, term, history);
+            known.node = node;
+            known.term = term;
+            known.history = history;
             if view.applied >= known.awaited.0.min(view.last) {
                 known.awaited = awaited;
             }

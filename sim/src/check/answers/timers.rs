@@ -34,7 +34,8 @@ pub(crate) struct Timer {
 
 impl Timer {
     pub(crate) fn new(expiry: Expiry, written: Flight, clocks: &Clocks) -> Self {
-        let (sent, answered) = (milliseconds(written.0), milliseconds(written.1));
+        let sent = milliseconds(written.0);
+        let answered = milliseconds(written.1);
         let end = match expiry {
             Expiry::After(ttl) => sent + ttl..=answered + ttl,
             Expiry::AtUnixTime(time) => {
@@ -57,7 +58,8 @@ impl Timer {
     /// By how many milliseconds a reply to `PTTL` lets it end too late, or too early if that is
     /// negative. `ppm` is the largest error of a monotonic clock.
     pub(crate) fn error(&self, ttl: i64, read: Flight, ppm: u64) -> i64 {
-        let (sent, answered) = (milliseconds(read.0), milliseconds(read.1));
+        let sent = milliseconds(read.0);
+        let answered = milliseconds(read.1);
         let age = answered.abs_diff(milliseconds(self.written.0));
         let slack = (age * (ppm + SLEW_PPM) / 1_000_000 + ROUNDING_MS).cast_signed();
         let early = (answered + ttl.max(0) + slack - self.end.start()).min(0);
@@ -78,7 +80,8 @@ mod tests {
 
     #[test]
     fn a_ttl_has_to_fit_the_time_since_its_write() {
-        let (mut clocks, at) = (Clocks::default(), |ms| Moment(0).plus_ms(ms));
+        let mut clocks = Clocks::default();
+        let at = |ms| Moment(0).plus_ms(ms);
         clocks.shows(at(0), NodeId(1), WallTime(50_000));
         let errors = |expiry| {
             let timer = Timer::new(expiry, (at(100), at(110)), &clocks);

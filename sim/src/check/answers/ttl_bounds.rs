@@ -99,7 +99,8 @@ impl TtlBounds {
 
     /// New partitions have taken over.
     pub fn resharded(&mut self, at: Moment) {
-        (self.started_at, self.resharded_at) = (at, at);
+        self.started_at = at;
+        self.resharded_at = at;
     }
 
     /// Forgets what reads have shown of some writes, because a power cut may have undone it.
@@ -233,7 +234,8 @@ impl TtlBounds {
         if writes.all(|write| self.still_lives(write, completed_at, history, log)) {
             found.report(NAME, || {
                 let age = since(write.invoked_at, completed_at);
-                let (read, write) = (history.show_answered(read), history.show(write));
+                let read = history.show_answered(read);
+                let write = history.show(write);
                 format!("{read}, so the key is gone only {age} ms after {write}")
             });
         }
@@ -252,7 +254,8 @@ impl TtlBounds {
         let written_at = token.and_then(|copies| copies.written_at);
         let restarted = self.started_at > write.invoked_at;
         let too_early = |giver: &Operation| {
-            let (ttl, passed) = (ttl(giver), since(giver.invoked_at, completed_at));
+            let ttl = ttl(giver);
+            let passed = since(giver.invoked_at, completed_at);
             let from =
                 if self.resharded_at > giver.invoked_at { Moment(0) } else { giver.invoked_at };
             let was_shown = |at: WallTime| self.clocks.latest(from, completed_at).0 >= at.0 + ttl;
@@ -296,7 +299,8 @@ impl TtlBounds {
     ) -> Option<OperationId> {
         let is_write = |other: &OperationId| *other != id && may_write(history.operation(*other));
         let mut writes = on_key.iter().copied().filter(is_write);
-        let (last, read) = (writes.next_back()?, history.operation(id));
+        let last = writes.next_back()?;
+        let read = history.operation(id);
         let write = history.operation(last);
         let place = write_token(write).and_then(|token| log.copies(token)).map(|it| it.first);
         let is_earlier = |other| match self.done(other, history) {
@@ -327,7 +331,8 @@ impl TtlBounds {
             return None;
         }
         let done = self.done(write, history)?;
-        let (mut latest, mut extension) = (done.plus_ms(ttl(operation)), 0_u64);
+        let mut latest = done.plus_ms(ttl(operation));
+        let mut extension = 0_u64;
         for &id in &history.by_key()[operation.key.0 as usize] {
             let other = history.operation(id);
             if other.kind == Kind::Expire && !other.refused() {

@@ -65,7 +65,8 @@ impl TtlKept {
         self.began = ring.reshard().map(|_| self.began.unwrap_or(at));
         let sealing = ring.reshard().filter(|it| it.phase == Phase::Sealing);
         if self.seal.as_ref().map(|it| &it.reshard) != sealing {
-            let (translates, sides) = (ring.level() >= Level::RELEASE_0_4, BTreeMap::new());
+            let translates = ring.level() >= Level::RELEASE_0_4;
+            let sides = BTreeMap::new();
             self.seal = sealing.map(|&reshard| Seal { reshard, at, translates, sides });
         }
     }
@@ -74,14 +75,16 @@ impl TtlKept {
     pub(crate) fn observe(&mut self, at: Moment, node: NodeId, view: &ReplicaView<'_>) {
         self.clocks.observe(at, node, view);
         let Some(Seal { reshard, sides, .. }) = &mut self.seal else { return };
-        let (known, applied) = (sides.get(&view.partition), (view.term, view.applied));
+        let known = sides.get(&view.partition);
+        let applied = (view.term, view.applied);
         let is_news = if reshard.to.has(view.partition) {
             view.has_caught_up() && known.is_none_or(|it| it.applied < applied)
         } else {
             known.is_none() && view.store().seal() == (reshard.since, true)
         };
         if is_news {
-            let (now, clock) = (view.stamp_ms.cast_signed(), self.clocks.of(view.partition));
+            let now = view.stamp_ms.cast_signed();
+            let clock = self.clocks.of(view.partition);
             let slipped = known.map_or(clock.slipped, |it| it.slipped);
             sides.insert(
                 view.partition,
@@ -111,7 +114,8 @@ impl TtlKept {
                     && !Excuse::LogTimeJumped.count_if(!translates && after == before);
                 most_lost = most_lost.max(-gain);
                 if is_off || has_more_left {
-                    let (key, time) = (name.0.1.escape_ascii(), &name.1);
+                    let key = name.0.1.escape_ascii();
+                    let time = &name.1;
                     found.report(NAME, || {
                         format!("a resharding moves {time} of `{key}` by {gain} ms")
                     });
@@ -124,7 +128,8 @@ impl TtlKept {
 
 /// All times in the keys of a replica, except those that a shift could push out of their range.
 fn times_in(view: &ReplicaView<'_>) -> BTreeMap<(Place, String), i64> {
-    let (mut times, range) = (BTreeMap::new(), view.stamp_ms.cast_signed() / 2..LATEST / 2);
+    let mut times = BTreeMap::new();
+    let range = view.stamp_ms.cast_signed() / 2..LATEST / 2;
     for keyspace in 0..KEYSPACES {
         view.store().scan(Keyspace(keyspace), 0, usize::MAX, &mut |key, value| {
             item_of(value).each_time(|name, time| {

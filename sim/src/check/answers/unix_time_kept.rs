@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn only_a_clock_that_is_still_ahead_may_shorten_a_life() {
-        let (mut checker, at) = (UnixTimeKept::default(), |ms| Moment(0).plus_ms(ms));
+        let mut checker = UnixTimeKept::default();
+        let at = |ms| Moment(0).plus_ms(ms);
         checker.clock_shows(at(0), NodeId(1), WallTime(60_000));
         checker.clock_shows(at(1_000), NodeId(1), WallTime(1_000));
         assert!(checker.lasts((at(500), 30_000), -30_500, at(500)));

@@ -128,7 +128,8 @@ mod tests {
     const ENGINE: (NodeId, EngineId) = (NodeId(1), EngineId(0));
 
     fn check(places: &[(u64, u128)]) -> usize {
-        let (mut checker, mut found) = (UsersKnown::default(), Violations::default());
+        let mut checker = UsersKnown::default();
+        let mut found = Violations::default();
         for (place, digest) in [(4, 7), (5, 8), (6, 0)] {
             checker.applied(NodeId(2), (PartitionId(1), Index(place)), digest, &mut found);
         }

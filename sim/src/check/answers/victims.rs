@@ -117,7 +117,8 @@ impl Leader {
         view: &ReplicaView<'_>,
         excess: &dyn Fn(u64) -> u64,
     ) -> Result<(), String> {
-        let (now, mut victims) = (view.known_accesses().map(|known| known.end), Vec::new());
+        let now = view.known_accesses().map(|known| known.end);
+        let mut victims = Vec::new();
         for index in self.last.0 + 1..=view.last.0 {
             let Some((_, entry)) = view.entry(Index(index)) else {
                 self.cold.values_mut().for_each(|it| *it = None);
@@ -144,7 +145,8 @@ impl Leader {
         let applied = (!view.within_entry).then_some(view.applied);
         let cause = view.last_eviction();
         if let Some((index, room)) = cause.filter(|_| !victims.is_empty()) {
-            let (excess, limit) = (excess(room.memory), room.memory);
+            let excess = excess(room.memory);
+            let limit = room.memory;
             if excess == 0 {
                 let key = victims[0].1.escape_ascii();
                 return Err(format!(
@@ -158,7 +160,8 @@ impl Leader {
             }
         }
         self.hot.extend(victims.into_iter().map(|place| (place, None)));
-        (self.last, self.applied) = (view.last, applied);
+        self.last = view.last;
+        self.applied = applied;
         self.chosen = cause.map_or(Index(0), |it| it.0);
         self.clock = now.filter(|_| view.serves && view.lease_age().is_some());
         Ok(())
@@ -221,8 +224,9 @@ impl Leader {
                 (gone.iter().max(), kept.iter().min())
             && soon < late
         {
-            let (victim, other, sooner) =
-                (victim.1.escape_ascii(), other.1.escape_ascii(), late.0 - soon.0);
+            let victim = victim.1.escape_ascii();
+            let other = other.1.escape_ascii();
+            let sooner = late.0 - soon.0;
             return Err(format!(
                 "evicts `{victim}` and keeps `{other}`, whose TTL is {sooner} ms shorter"
             ));
@@ -237,8 +241,10 @@ impl Leader {
         };
         Rare::HotKeySpared.count_if(kept.iter().any(|it| reads(&it.1) >= 2));
         victims.iter().find(|it| reads(it) >= 2).map_or(Ok(()), |hot| {
-            let (reads, hot, cold, policy) =
-                (reads(hot), hot.1.escape_ascii(), cold.escape_ascii(), policy.name());
+            let reads = reads(hot);
+            let hot = hot.1.escape_ascii();
+            let cold = cold.escape_ascii();
+            let policy = policy.name();
             Err(format!(
                 "evicts `{hot}` by `{policy}` and keeps `{cold}`; `GET {hot}` ran {reads} times \
                  after the only use of {cold}"
@@ -251,7 +257,8 @@ fn check_amount(victims: &[Place], excess: u64, view: &ReplicaView<'_>) -> Resul
     let sizes = victims.iter().filter_map(|(keyspace, name)| {
         view.store().memory_of(Key { keyspace: Keyspace(*keyspace), name })
     });
-    let (bytes, largest) = (sizes.clone().sum::<usize>(), sizes.max().unwrap_or(0));
+    let bytes = sizes.clone().sum::<usize>();
+    let largest = sizes.max().unwrap_or(0);
     if ((bytes - largest) as u64) < excess {
         return Ok(());
     }

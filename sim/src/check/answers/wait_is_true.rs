@@ -77,7 +77,8 @@ impl WaitIsTrue {
             })
         };
         for early in self.early.remove(&client).into_iter().flatten() {
-            let (token, is_piece) = (early.token, log.is_decided(early.token));
+            let token = early.token;
+            let is_piece = log.is_decided(early.token);
             match log.copies(token) {
                 // An earlier copy is in a script that was handed back.
                 Some(write) if is_piece => {

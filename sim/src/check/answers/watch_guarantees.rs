@@ -86,7 +86,8 @@ impl WatchedChanges {
         let Some(known) = self.partitions.get_mut(&partition) else { return };
         let kept = Version((from.0 << 16) - 1);
         known.changes.retain(|(version, _)| *version <= kept);
-        (known.from, known.until) = (known.from.min(kept), known.until.min(kept));
+        known.from = known.from.min(kept);
+        known.until = known.until.min(kept);
     }
 
     /// The last change that any replica has applied.
@@ -109,7 +110,8 @@ impl WatchedChanges {
             return Err("this is not an answer to CHANGES".into());
         };
         let next = Version(next.cast_unsigned());
-        let (partition, count) = (request.partition, changes.len());
+        let partition = request.partition;
+        let count = changes.len();
         let Some(known) = self.partitions.get(&partition) else { return Ok(None) };
         if next > known.until {
             return Err(format!(
@@ -173,7 +175,8 @@ fn encoded(change: &Change<'_>) -> Vec<u8> {
 
 fn show(change: &Change<'_>) -> String {
     let Change { kind, version, key, value, expires_at, .. } = change;
-    let (key, value) = (show_bytes(key.name), value.map_or("nil".into(), show_bytes));
+    let key = show_bytes(key.name);
+    let value = value.map_or("nil".into(), show_bytes);
     let until = expires_at.map(|at| format!(" until {}", at.0)).unwrap_or_default();
     format!("`{kind:?} of {key} to {value}{until}` in version {}", version.0)
 }

@@ -69,7 +69,8 @@ impl WholeAnswer {
 
     /// The keys that have lost no write, or have kept one from before a read was `sent`.
     pub(crate) fn kept(&self, prefix: &str, sent: Moment, losses: &Losses) -> KeySet {
-        let (mut lost, mut kept) = (0, 0);
+        let mut lost = 0;
+        let mut kept = 0;
         for &(keys, (from, until)) in &self.writes {
             if losses.has_lost_between(prefix, from, until) {
                 lost |= keys.0;
@@ -88,7 +89,8 @@ impl WholeAnswer {
     /// Checks the number of keys in an answer, out of `keys`. `before`: the keys that must have
     /// existed. Returns what is wrong, if anything.
     pub fn judge(&self, keys: KeySet, before: KeySet, count: u64) -> Option<String> {
-        let (least, most) = (keys.and(before).count(), keys.and(self.tried).count());
+        let least = keys.and(before).count();
+        let most = keys.and(self.tried).count();
         let right = (least..=most).contains(&count);
         (!right).then(|| format!("the answer has {count} keys, but there are {least} to {most}"))
     }

@@ -34,7 +34,8 @@ impl FalseSuspicion {
     ) {
         if self.well && liveness != Liveness::Alive {
             found.report(NAME, || {
-                let (observer, subject) = (observer.0, subject.0);
+                let observer = observer.0;
+                let subject = subject.0;
                 format!(
                     "node {observer} sees node {subject} as {liveness:?}, though others reach it"
                 )

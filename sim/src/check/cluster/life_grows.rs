@@ -50,7 +50,8 @@ impl LifeGrows {
     ) {
         let new = Known { present: life, syncs: 0, spoken: None };
         let known = self.lives.entry((node, engine)).or_insert(new);
-        (known.present, known.syncs) = (life, 0);
+        known.present = life;
+        known.syncs = 0;
         if let Some(before) = known.spoken.filter(|before| *before >= life && !disk_damaged) {
             found.report(NAME, || {
                 format!(

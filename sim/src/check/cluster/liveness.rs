@@ -220,7 +220,8 @@ mod tests {
             fixture.append(node, 1, b"a");
             fixture.sync(node);
             fixture.change(node, |state| {
-                (state.term, state.leader) = (Term(1), Some(NodeId(1)));
+                state.term = Term(1);
+                state.leader = Some(NodeId(1));
             });
         }
         for node in 1..=3 {
@@ -268,7 +269,10 @@ mod tests {
         let mut fixture = settled();
         for node in 1..=2 {
             fixture.damage_disk(node);
-            fixture.change(node, |state| (state.damaged, state.role) = (true, Role::Follower));
+            fixture.change(node, |state| {
+                state.damaged = true;
+                state.role = Role::Follower;
+            });
         }
         fixture.end();
         fixture.clean();

@@ -26,7 +26,8 @@ pub fn mistake(members: &MembershipLattice, core: &[NodeId], nodes: u32) -> Opti
             };
             if !right {
                 let truth = if lives { "which is alive" } else { "which stays broken" };
-                let (observer, subject) = (observer.0, subject.0);
+                let observer = observer.0;
+                let subject = subject.0;
                 return Some(format!(
                     "node {observer} sees node {subject}, {truth}, as {belief:?}"
                 ));

@@ -68,7 +68,8 @@ impl OneOwner {
 
     #[cold]
     fn compare(&mut self, (epoch, to): Seal, view: &ReplicaView<'_>, found: &mut Violations) {
-        let (id, is_new) = (view.partition, to.has(view.partition));
+        let id = view.partition;
+        let is_new = to.has(view.partition);
         if is_new {
             view.store().scan(Keyspace::IMPORTS, 0, usize::MAX, &mut |name, value| {
                 if let Some((source, complete)) = progress_in(name, value) {

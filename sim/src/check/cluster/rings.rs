@@ -102,8 +102,8 @@ impl Rings {
         if early && ring.members().iter().any(|(_, state)| *state == State::Away) {
             return Some((FEW_MOVES, format!("epoch {epoch} replaces a node too early")));
         }
-        let (moved, partitions) =
-            (ring.moved() as usize, ring.partitioning().partitions() as usize);
+        let moved = ring.moved() as usize;
+        let partitions = ring.partitioning().partitions() as usize;
         // Eventual partitions have a table of their own.
         let tables = 1 + usize::from(ring.eventual_partitioning().is_some());
         let share = |nodes: usize| tables * (partitions * ring.factor().min(nodes)).div_ceil(nodes);

@@ -87,7 +87,10 @@ mod tests {
         fixture.append(1, 1, b"a");
         fixture.sync(1);
         fixture.commit(1, 1, 7);
-        fixture.change(1, |state| (state.commit, state.applied) = (Index(0), Index(0)));
+        fixture.change(1, |state| {
+            state.commit = Index(0);
+            state.applied = Index(0);
+        });
         fixture.violates(NAME);
     }
 }

@@ -23,7 +23,8 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     // The state of a stopped node does not show what a fault has done to its disk.
     let mut copies = partition.replicas.iter().filter(|it| it.up || !it.disk_damaged);
     if let Some(better) = copies.find(|it| committed_part(it, partition) > kept) {
-        let (node, held) = (better.node.0, committed_part(better, partition).0);
+        let node = better.node.0;
+        let held = committed_part(better, partition).0;
         found.report(NAME, || {
             format!(
                 "{}: leads with {} entries, though node {node} has {held}",

@@ -21,7 +21,8 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
     let new = &change.new.state;
     if new.role == Role::Leader && term < new.term {
         found.report(NAME, || {
-            let (who, index) = (change.who(), index.0);
+            let who = change.who();
+            let index = index.0;
             format!(
                 "{who}: leads in term {} and commits index {index} of term {}",
                 new.term.0, term.0

@@ -40,7 +40,8 @@ pub fn same(
         });
     } else if known.hash != 0 && hash::of_bytes(bytes) != known.hash {
         found.report(NAME, || {
-            let (who, bytes) = (change.who(), show_bytes(bytes));
+            let who = change.who();
+            let bytes = show_bytes(bytes);
             format!("{who}: index {} is committed as {bytes}, elsewhere with other bytes", index.0)
         });
     }

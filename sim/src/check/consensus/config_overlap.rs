@@ -17,7 +17,8 @@ pub const NAME: &str = "ConfigOverlap";
 
 /// Checks a leader after a turn, and notes the configuration that it has committed.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {
-    let (old, new) = (&change.old, &change.new.state);
+    let old = &change.old;
+    let new = &change.new.state;
     if !partition.moves || new.role != Role::Leader {
         return;
     }

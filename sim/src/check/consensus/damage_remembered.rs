@@ -13,7 +13,8 @@ pub const NAME: &str = "DamageRemembered";
 
 /// Checks a replica after a turn.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {
-    let (old, new) = (&change.old, &change.new.state);
+    let old = &change.old;
+    let new = &change.new.state;
     if !new.damaged {
         partition.replicas[change.place].damage_known_in = None;
     }

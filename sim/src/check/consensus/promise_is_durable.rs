@@ -362,7 +362,8 @@ fn durable(partition: &Partition, replica: &Replica, there: &Log<'_>, found: &mu
     if let Some(index) = wrong {
         found.report(NAME, || {
             let terms = [(there.term)(index), replica.terms.at(index)];
-            let ([has, said], who) = (terms.map(|term| term.unwrap_or_default().0), who(replica));
+            let [has, said] = terms.map(|term| term.unwrap_or_default().0);
+            let who = who(replica);
             format!("{who}: {place} has an entry of term {has} at index {}, not {said}", index.0)
         });
     }

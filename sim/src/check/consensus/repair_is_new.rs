@@ -77,7 +77,8 @@ impl Promises {
 
 /// Checks a replica after a turn.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {
-    let (new, replica) = (&change.new.state, &mut partition.replicas[change.place]);
+    let new = &change.new.state;
+    let replica = &mut partition.replicas[change.place];
     let end = (new.last, replica.terms.at(new.last));
     if std::mem::replace(&mut replica.log_times.end, end) != end {
         replica.log_times.grown = found.at;

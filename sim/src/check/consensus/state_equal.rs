@@ -27,7 +27,8 @@ pub const CORRUPT: &str = "CorruptKeyServed";
 
 /// Compares a replica's state with the known state of the same index, or records it.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {
-    let (old, new) = (&change.old, &change.new.state);
+    let old = &change.old;
+    let new = &change.new.state;
     if new.corrupt && !partition.corrupted {
         found.report(NAME, || format!("{}: reports wrong keys without a reason", change.who()));
     }
@@ -61,7 +62,8 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
             format!("{}: state differs from another's at index {}", change.who(), new.applied.0)
         });
     } else if known.stamp_ms != new.stamp_ms {
-        let (known, new) = (known.stamp_ms, new.stamp_ms);
+        let known = known.stamp_ms;
+        let new = new.stamp_ms;
         found.report(name, || {
             format!("{}: time of the log is {new} ms, elsewhere {known} ms", change.who())
         });
@@ -112,7 +114,9 @@ mod tests {
         for (index, digest) in [(Index(0), 0), (Index(1), 77)] {
             fixture.crash(1);
             let state = &mut fixture.replica(1).state;
-            (state.commit, state.applied, state.digest) = (index, index, digest);
+            state.commit = index;
+            state.applied = index;
+            state.digest = digest;
             fixture.recover(1);
         }
         fixture.clean();

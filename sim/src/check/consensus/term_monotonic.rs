@@ -51,9 +51,15 @@ mod tests {
     #[test]
     fn terms_rise_and_votes_are_given_once_a_term() {
         let mut fixture = Fixture::new(3);
-        fixture.change(1, |state| (state.term, state.vote) = (Term(3), None));
+        fixture.change(1, |state| {
+            state.term = Term(3);
+            state.vote = None;
+        });
         fixture.change(1, |state| state.vote = Some(NodeId(2)));
-        fixture.change(1, |state| (state.term, state.vote) = (Term(4), Some(NodeId(3))));
+        fixture.change(1, |state| {
+            state.term = Term(4);
+            state.vote = Some(NodeId(3));
+        });
         // Unsynced state may be forgotten.
         fixture.crash(1);
         fixture.replica(1).state.term = Term(3);
@@ -72,7 +78,10 @@ mod tests {
     #[test]
     fn a_vote_taken_back_is_found() {
         let mut fixture = Fixture::new(3);
-        fixture.change(1, |state| (state.term, state.vote) = (Term(3), Some(NodeId(2))));
+        fixture.change(1, |state| {
+            state.term = Term(3);
+            state.vote = Some(NodeId(2));
+        });
         fixture.change(1, |state| state.vote = None);
         fixture.violates(NAME);
     }

@@ -26,7 +26,8 @@ pub(crate) struct VoteIsEarned(BTreeMap<(PartitionId, Term, NodeId), End>);
 impl VoteIsEarned {
     /// Checks a replica after a turn. `before` is that replica as it was before the turn.
     pub(crate) fn check(&mut self, change: &Change<'_>, before: &Replica, found: &mut Violations) {
-        let (old, new) = (&change.old, &change.new.state);
+        let old = &change.old;
+        let new = &change.new.state;
         let is_new = !change.fresh && (old.term != new.term || old.vote != new.vote);
         let Some(candidate) = new.vote.filter(|_| is_new) else { return };
         if candidate == change.node {

@@ -26,8 +26,10 @@ pub(super) fn check_view(
 ) {
     let said = Shown::of_records(records, now);
     if said != *shown {
-        let (who, key) = (partition.who(node), key.name.escape_ascii());
-        let (shown, said) = (Described(shown), Described(&said));
+        let who = partition.who(node);
+        let key = key.name.escape_ascii();
+        let shown = Described(shown);
+        let said = Described(&said);
         found.report(NAME, || format!("{who}: \"{key}\" shows `{shown}` instead of `{said}`"));
     }
 }
@@ -45,7 +47,9 @@ pub(super) fn check_command(
         Err(Stop::Unknown) => return,
     };
     if wanted != *after {
-        let (before, after, wanted) = (Described(before), Described(after), Described(&wanted));
+        let before = Described(before);
+        let after = Described(after);
+        let wanted = Described(&wanted);
         found.report(NAME, || {
             let command = show_words(words.iter().map(|word| word.as_bytes()));
             format!("`{command}` turns `{before}` into `{after}` instead of `{wanted}`")
@@ -158,7 +162,9 @@ mod tests {
 
     #[test]
     fn a_command_with_another_effect_is_found() {
-        let (old, new, found) = (after(&["SET k 1"]), after(&["SET k 2"]), &mut <_>::default());
+        let old = after(&["SET k 1"]);
+        let new = after(&["SET k 2"]);
+        let found = &mut <_>::default();
         check_command(&["SET", "k", "2"], NOW, (&old, &new), found);
         assert_eq!(found.list(), []);
         check_command(&["SET", "k", "2"], NOW, (&old, &old), found);

@@ -22,7 +22,8 @@ pub(super) struct Clock {
 
 impl Clock {
     pub(super) fn shows(&mut self, at: Moment, wall: WallTime) {
-        (self.now, self.latest) = (wall, self.latest.max(wall));
+        self.now = wall;
+        self.latest = self.latest.max(wall);
         self.most_ahead_ms = self.most_ahead_ms.max(self.ahead_ms(at));
     }
 

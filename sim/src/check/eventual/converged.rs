@@ -16,21 +16,23 @@ use crate::check::liveness::CONVERGED;
 pub(super) fn check(partition: &Partition, target: &[(NodeId, &Store)], found: &mut Violations) {
     let first = partition.replica(target[0].0);
     for &(node, view) in target {
-        let (own, other) = (partition.replica(node).now(), first.now());
+        let own = partition.replica(node).now();
+        let other = first.now();
         let dot = own.beyond(other).chain(other.beyond(own)).next();
         if dot.is_some() || own.seen != other.seen {
             let seen = || format!("`seen`: {:?} against {:?}", own.seen, other.seen);
             let whose = if own.beyond(other).next().is_some() { "it" } else { "the other" };
             let only = |dot| format!("{}, which only {whose} has", partition.describe(dot));
             let what = dot.map_or_else(seen, only);
-            let (who, other) = (partition.who(node), first.node.0);
+            let who = partition.who(node);
+            let other = first.node.0;
             found.report(CONVERGED, || format!("{who}: differs from node {other} in {what}"));
         }
         // Keys that have ended count too.
         let ever = WallTime(0);
         for key in partition.ledger.keys() {
-            let (records, shown) =
-                (partition.records_of(own, key), Shown::in_view(view, key, ever));
+            let records = partition.records_of(own, key);
+            let shown = Shown::in_view(view, key, ever);
             as_in_redis::check_view(partition, (node, ever), key, (records, &shown), found);
         }
     }

@@ -26,7 +26,8 @@ pub(super) struct Entries {
 impl Entries {
     pub(super) fn add(&mut self, index: Index, entry: &[u8]) {
         self.recent.push_back((index, entry.to_vec()));
-        (self.last, self.bytes) = (index, self.bytes + entry.len() as u64);
+        self.last = index;
+        self.bytes += entry.len() as u64;
     }
 
     /// The entries up to `durable` are on disk, and those up to `whole` are of whole turns.
@@ -54,7 +55,8 @@ impl Entries {
 
 /// Whether an entry brings the record of a dot, or its removal.
 fn names(entry: &[u8], dot: Dot) -> Result<bool, Malformed> {
-    let (mut reader, mut encoded) = (Reader::new(entry), Vec::new());
+    let mut reader = Reader::new(entry);
+    let mut encoded = Vec::new();
     match reader.take(2)?[1] {
         MERGED => return Ok(Seen::take(&mut reader)?.contains(dot)),
         BATCH => _ = (Dot::take(&mut reader)?, reader.u64()?),
@@ -87,11 +89,14 @@ fn take_record(
     reader: &mut Reader<'_>,
     visit: &mut impl FnMut(PartitionId, Index, &[u8]),
 ) -> Result<(), Malformed> {
-    let (length, kind) = (reader.u32()? as usize, reader.take(12)?[8]);
+    let length = reader.u32()? as usize;
+    let kind = reader.take(12)?[8];
     let mut body = Reader::new(reader.take(length.next_multiple_of(8))?);
     if kind == KIND_ENTRY {
-        let (partition, _term, index, _before) =
-            (body.u32()?, body.u64()?, body.u64()?, body.u64()?);
+        let partition = body.u32()?;
+        let _term = body.u64()?;
+        let index = body.u64()?;
+        let _before = body.u64()?;
         visit(PartitionId(partition), Index(index), body.bytes()?);
     }
     Ok(())

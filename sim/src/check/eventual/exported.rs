@@ -17,10 +17,12 @@ impl EventualCheckers {
         nodes: Option<&[NodeId]>,
     ) -> Result<(), String> {
         let Some(partition) = self.partitions.get(&id) else { return Ok(()) };
-        let (ledger, dots) = (&partition.ledger, records.dots());
+        let ledger = &partition.ledger;
+        let dots = records.dots();
         let replicas = partition.replicas.iter();
         for replica in replicas.filter(|it| nodes.is_none_or(|nodes| nodes.contains(&it.node))) {
-            let (disk, who) = (replica.on_disk(), partition.who(replica.node));
+            let disk = replica.on_disk();
+            let who = partition.who(replica.node);
             let missing = ledger.living().filter(|it| disk.holds(*it) && !dots.contains(it));
             let mut missing = missing.filter_map(|dot| ledger.get(dot));
             if let Some(lost) = missing.find(|it| !ledger.is_outranked(it)) {

@@ -53,7 +53,8 @@ impl Fixture {
         let all = (1..=nodes).map(NodeId).collect();
         let row = RowState { target: all, nodes: all, ..RowState::default() };
         let models = vec![Model { filled: true, ..Model::default() }; nodes as usize];
-        let (records, level) = (BTreeMap::new(), Ack::Local);
+        let records = BTreeMap::new();
+        let level = Ack::Local;
         let mut fixture = Self { checkers, now: 0, row, models, records, level };
         (1..=nodes).for_each(|node| fixture.show(node));
         fixture
@@ -110,7 +111,8 @@ impl Fixture {
 
     /// A replica learns the records and removals of another one.
     pub(super) fn merge(&mut self, node: u32, source: u32) {
-        let (source, own) = (self.model(source).clone(), self.model(node));
+        let source = self.model(source).clone();
+        let own = self.model(node);
         own.dots.retain(|dot| source.dots.contains(dot) || !source.seen.contains(*dot));
         own.dots.extend(source.dots.iter().filter(|dot| !own.seen.contains(**dot)));
         own.seen.add(&source.seen);
@@ -129,7 +131,8 @@ impl Fixture {
 
     /// A replica says that it has merged a summary, and does nothing.
     pub(super) fn claim_merged(&mut self, node: u32, source: u32, last: Index) {
-        let (partition, actor) = (PARTITION, Actor(source.into()));
+        let partition = PARTITION;
+        let actor = Actor(source.into());
         let event = Event::Merged { partition, node: NodeId(source), actor, last, whole: true };
         self.checkers.on_event(&event, NodeId(node));
     }
@@ -152,7 +155,8 @@ impl Fixture {
     /// A node starts again, and recovers what its model has.
     pub(super) fn restart(&mut self, node: u32) {
         self.checkers.stopped(self.at(), NodeId(node));
-        let (state, view) = (Some(self.state(node)), &self.view(node));
+        let state = Some(self.state(node));
+        let view = &self.view(node);
         let new = Observed { state, is_busy: false, durable: Index(0), view };
         self.checkers.started(PARTITION, NodeId(node), new);
     }
@@ -220,11 +224,19 @@ impl Fixture {
         let dot = Dot { actor: Actor(node.into()), sequence: model.sequence };
         model.dots.insert(dot);
         model.seen.insert(dot);
-        let (key, element, clock) = (key.into(), element.map(Into::into), WallTime(self.now + 1));
-        let (keyspace, is_flush, time) = (KEYSPACE, false, Stamp::at(clock));
+        let key = key.into();
+        let element = element.map(Into::into);
+        let clock = WallTime(self.now + 1);
+        let keyspace = KEYSPACE;
+        let is_flush = false;
+        let time = Stamp::at(clock);
         let record = RecordView { keyspace, key, element, is_flush, time, dot, content };
-        let (writer, at, itself, removal) = (NodeId(node), self.at(), Kept::NotYet, Kept::NotYet);
-        let (record, added, synced_by_writer) = (record.clone(), vec![record], false);
+        let writer = NodeId(node);
+        let at = self.at();
+        let itself = Kept::NotYet;
+        let removal = Kept::NotYet;
+        let added = vec![record.clone()];
+        let synced_by_writer = false;
         self.records
             .insert(dot, Written { record, writer, at, clock, synced_by_writer, itself, removal });
         self.turn(node, added, Vec::new());
@@ -235,8 +247,10 @@ impl Fixture {
         self.now += 1;
         let model = self.model(node);
         model.last = model.last.next();
-        let (durable, now) = (model.durable, WallTime(self.now));
-        let (state, view) = (Some(self.state(node)), &self.view(node));
+        let durable = model.durable;
+        let now = WallTime(self.now);
+        let state = Some(self.state(node));
+        let view = &self.view(node);
         self.checkers.found.at = self.at();
         self.checkers.clocks[node as usize - 1].shows(Moment(0).plus_ms(self.now), now);
         if !added.is_empty() || !removed.is_empty() {
@@ -255,7 +269,9 @@ impl Fixture {
 
     fn state(&mut self, node: u32) -> State {
         let Model { dots, seen, last, filled, .. } = self.model(node).clone();
-        let (since, actor, dots) = (self.at(), Actor(node.into()), dots.into_iter().collect());
+        let since = self.at();
+        let actor = Actor(node.into());
+        let dots = dots.into_iter().collect();
         State { since, actor, last, filled, row: self.row, digest: 0, dots, seen }
     }
 
@@ -265,7 +281,8 @@ impl Fixture {
         if !model.is_view_stuck {
             model.viewed = model.dots.clone();
         }
-        let (mut store, held) = (Store::new(1), model.viewed.iter().map(|dot| &self.records[dot]));
+        let mut store = Store::new(1);
+        let held = model.viewed.iter().map(|dot| &self.records[dot]);
         for name in held.clone().map(|written| &written.record.key) {
             let records = held.clone().filter(|it| it.record.key == *name).collect();
             let Some(shown) = Shown::of_records(records, WallTime(0)) else { continue };

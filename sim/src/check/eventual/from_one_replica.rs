@@ -63,7 +63,8 @@ impl EventualCheckers {
             if !pasts.clone().any(explains)
                 && !Excuse::KeyInFlux.count_if(pasts.any(|past| past.is_in_flux(place)))
             {
-                let (name, reply) = (show_name(place), reply.show());
+                let name = show_name(place);
+                let reply = reply.show();
                 let what = || format!("a read of `{name}` gets {reply}, which no replica has had");
                 self.found.report(NAME, what);
             }
@@ -95,7 +96,8 @@ impl EventualCheckers {
                 match excuse {
                     Some(excuse) => excuse.count(),
                     None => self.found.report(NAME, || {
-                        let (name, saved) = (show_name(place), backup.keys.get(place).cloned());
+                        let name = show_name(place);
+                        let saved = backup.keys.get(place).cloned();
                         format!(
                             "a backup has `{}` as `{name}`, unlike its replica",
                             Described(&saved)

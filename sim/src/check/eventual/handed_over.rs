@@ -31,7 +31,9 @@ pub(super) fn check(partition: &Partition, node: NodeId, row: RowState, found: &
             && !Excuse::ReplicaGone.count_if(has_moved_on)
             && !heir.is_excused_since(since)
         {
-            let (who, what, heir) = (partition.who(node), partition.describe(dot), heir.node.0);
+            let who = partition.who(node);
+            let what = partition.describe(dot);
+            let heir = heir.node.0;
             found.report(NAME, || {
                 format!("{who}: is deleted; the disk of node {heir} {verb} {what}")
             });

@@ -11,7 +11,8 @@ use crate::check::linearizable::NAME;
 /// Checks an answered SET, whose keyspace was open to a change and is eventual now.
 pub(super) fn check(partition: &Partition, set: &Set, found: &mut Violations) {
     if set.records(partition).next().is_none() {
-        let (keyspace, value) = (set.place.keyspace.0, set.value.escape_ascii());
+        let keyspace = set.place.keyspace.0;
+        let value = set.value.escape_ascii();
         let key = set.place.name.as_deref().unwrap_or_default().escape_ascii();
         found.report(NAME, || {
             format!(

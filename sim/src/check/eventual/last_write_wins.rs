@@ -27,7 +27,8 @@ pub(super) fn answered(partition: &Partition, place: &Place, sent: Moment, found
     let is_its_own =
         |it: &Written| it.at >= sent && it.is_floor() && Some(it.record.time) >= earliest;
     if !partition.ledger.at(place).any(is_its_own) {
-        let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or(b"*").escape_ascii());
+        let id = partition.id.0;
+        let name = place.name.as_deref().unwrap_or(b"*").escape_ascii();
         found.report(NAME, || {
             format!("partition {id}: a write of \"{name}\" has left no value or tombstone")
         });
@@ -49,7 +50,8 @@ pub(super) fn swept(partition: &Partition, node: NodeId, removed: &[Dot], found:
         if let Some(peer) = unaware
             && !sweeper.is_excused_since(found.at)
         {
-            let (who, peer) = (partition.who(node), peer.node.0);
+            let who = partition.who(node);
+            let peer = peer.node.0;
             found
                 .report(NAME, || format!("{who}: sweeps {tombstone}, which node {peer} never had"));
         }

@@ -116,7 +116,8 @@ impl Written {
     /// Whether it removes a record of its key by R6.
     fn continues(&self, other: &Self) -> bool {
         let is_slot = |it: &Self| matches!(it.record.content, RecordContent::Slot { .. });
-        let (own, earlier) = (self.dot(), other.dot());
+        let own = self.dot();
+        let earlier = other.dot();
         (is_slot(self) && is_slot(other) && self.record.element == other.record.element)
             && (own.actor == earlier.actor && own.sequence > earlier.sequence)
     }
@@ -132,7 +133,8 @@ impl Written {
 impl std::fmt::Display for Written {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let RecordView { keyspace, key, element, content, is_flush, .. } = &self.record;
-        let (key, element) = (show_bytes(key), element.as_deref().map(show_bytes));
+        let key = show_bytes(key);
+        let element = element.as_deref().map(show_bytes);
         let cell = element.as_ref().map_or(key.clone(), |element| format!("{key} {element}"));
         let member = element.as_deref().unwrap_or_default();
         let hash = if element.is_some() { "H" } else { "" };

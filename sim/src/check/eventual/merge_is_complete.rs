@@ -28,7 +28,8 @@ pub(super) fn check(
     if let Some(dot) = replica.now().removed_by(summary)
         && !replica.is_excused_since(found.at)
     {
-        let (who, what) = (partition.who(node), partition.describe(dot));
+        let who = partition.who(node);
+        let what = partition.describe(dot);
         found.report(NAME, || format!("{who}: has merged node {}, and keeps {what}", source.0));
     }
 }

@@ -107,7 +107,9 @@ impl EventualCheckers {
             return;
         }
         self.read_logs(node, out);
-        let (mut added, mut evicted, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut evicted = Vec::new();
+        let mut removed = Vec::new();
         let limit = engine.room().filter(|room| room.memory < u64::MAX);
         for (id, batch) in &out.batches {
             let batch = BatchView::decode(batch).expect("a replica encodes its batches correctly");
@@ -162,7 +164,8 @@ impl EventualCheckers {
         before: Option<Shown>,
         after: &Option<Shown>,
     ) {
-        let (line, before) = (self.line(id).to_owned(), before.and_then(|shown| shown.at(now)));
+        let line = self.line(id).to_owned();
+        let before = before.and_then(|shown| shown.at(now));
         let words: Vec<_> = line.split(' ').collect();
         as_in_redis::check_command(&words, now, (&before, after), &mut self.found);
     }
@@ -189,7 +192,8 @@ impl EventualCheckers {
         else {
             return;
         };
-        let (end, found) = (partition.replica(node).now(), &mut self.found);
+        let end = partition.replica(node).now();
+        let found = &mut self.found;
         converged::check(partition, target, found);
         nothing_lost::at_end(partition, end, found);
         no_resurrection::at_end(partition, end, found);
@@ -267,7 +271,8 @@ impl EventualCheckers {
 
     fn look(&mut self, id: PartitionId, node: NodeId, new: Observed<'_>) {
         let partition = self.partitions.get_mut(&id).expect("a ring has had it");
-        let (now, found) = (self.clocks[node.0 as usize - 1].now, &mut self.found);
+        let now = self.clocks[node.0 as usize - 1].now;
+        let found = &mut self.found;
         if new.is_busy {
             partition.replica_mut(node).unsure_at = Some(found.at);
             // A long write may have begun, whose batch comes later.
@@ -304,7 +309,8 @@ impl EventualCheckers {
         let rows = self.partitions.keys().map(|id| row_of(engine.ring(), *id));
         let replicas = rows.filter(|row| row.nodes.has(node)).count();
         for view in engine.eventual_views() {
-            let (id, own) = (view.partition, (&self.partitions[&view.partition], &view));
+            let id = view.partition;
+            let own = (&self.partitions[&view.partition], &view);
             let may_be_early = lacked_memory
                 || self.limits.was_crowded(own, removed, replicas)
                 || self.limits.has_waited_enough(own, (node, row_of(engine.ring(), id)));

@@ -30,7 +30,8 @@ pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &
                 .any(|turn| turn.iter().any(|it| it.filled) && (lacks(&turn[0]) || has_lost(turn)))
     });
     if !may_miss && !partition.replicas.iter().any(|it| it.is_excused_since(sent)) {
-        let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or_default().escape_ascii());
+        let id = partition.id.0;
+        let name = place.name.as_deref().unwrap_or_default().escape_ascii();
         let held = values().last().map_or("an error".into(), ToString::to_string);
         found.report(NAME, || format!("partition {id}: `GET {name}` gets nil instead of {held}"));
     }

@@ -32,8 +32,10 @@ pub(super) fn check(
             && !Excuse::ClockWentBack
                 .count_if(behind_ms.is_some_and(|ms| found.at <= answered.plus_ms(ms)))
         {
-            let (key, value) = (show_bytes(&record.key), show_bytes(bytes));
-            let (node, late) = (writer.0, (found.at.0 - answered.0) / 1_000);
+            let key = show_bytes(&record.key);
+            let value = show_bytes(bytes);
+            let node = writer.0;
+            let late = (found.at.0 - answered.0) / 1_000;
             found.report(NAME, || {
                 format!("node {node} runs `SET {key} {value}` {late} us after its reply")
             });

@@ -24,11 +24,13 @@ pub(super) fn check(partition: &Partition, node: NodeId, new: &State, found: &mu
     let before = replica.now();
     let is_back = |dot: &_| before.seen.contains(*dot) || replica.has_dropped(*dot);
     if let Some(dot) = new.beyond(before).find(is_back) {
-        let (who, what) = (partition.who(node), partition.describe(dot));
+        let who = partition.who(node);
+        let what = partition.describe(dot);
         found.report(NAME, || format!("{who}: had removed {what}, and holds it again"));
     }
     if let Some(dot) = before.unknown_to(new) {
-        let (who, what) = (partition.who(node), partition.describe(dot));
+        let who = partition.who(node);
+        let what = partition.describe(dot);
         found.report(NAME, || format!("{who}: has removed {what}, and has forgotten its dot"));
     }
 }

@@ -29,7 +29,8 @@ pub(super) fn check(partition: &mut Partition, node: NodeId, new: &State, found:
     for dot in dropped.chain(passed).collect::<Vec<_>>() {
         let ledger = &partition.ledger;
         if ledger.is_living(dot) && ledger.get(dot).is_some_and(|it| !ledger.is_outranked(it)) {
-            let (who, what) = (partition.who(node), partition.describe(dot));
+            let who = partition.who(node);
+            let what = partition.describe(dot);
             found.report(NAME, || format!("{who}: has removed {what}, without a reason"));
         }
         partition.ledger.release(dot);
@@ -39,7 +40,8 @@ pub(super) fn check(partition: &mut Partition, node: NodeId, new: &State, found:
 /// Checks what a node has recovered against what its disk had.
 pub(super) fn recovered(partition: &Partition, node: NodeId, new: &State, found: &mut Violations) {
     if let Some(dot) = partition.replica(node).on_disk().unknown_to(new) {
-        let (who, what) = (partition.who(node), partition.describe(dot));
+        let who = partition.who(node);
+        let what = partition.describe(dot);
         found.report(NAME, || format!("{who}: had synced {what}, and lacks it after a start"));
     }
 }
@@ -63,7 +65,8 @@ pub(super) fn report_repeated(
     dot: Dot,
     found: &mut Violations,
 ) {
-    let (who, what) = (partition.who(node), partition.describe(dot));
+    let who = partition.who(node);
+    let what = partition.describe(dot);
     found.report(NAME, || format!("{who}: repeats the dot of {what}"));
 }
 
@@ -75,7 +78,8 @@ mod tests {
     #[test]
     fn records_may_go_by_a_command_or_a_floor() {
         let mut fixture = Fixture::new(2);
-        let (first, member) = (fixture.set(1, "a", "1"), fixture.add_member(2, "s", "m"));
+        let first = fixture.set(1, "a", "1");
+        let member = fixture.add_member(2, "s", "m");
         fixture.merge_all();
         fixture.remove(1, member);
         fixture.set(2, "a", "2");

@@ -22,13 +22,18 @@ pub(super) struct Observed<'a> {
 impl<'a> Observed<'a> {
     /// Looks at a replica, whose last known state is `before`.
     pub(super) fn of(view: &EventualView<'a>, ring: &Ring, before: &State, at: Moment) -> Self {
-        let (crdt, last, filled) = (view.crdt, view.last, view.filled);
-        let (actor, digest, row) = (crdt.actor(), crdt.digest(), row_of(ring, view.partition));
+        let crdt = view.crdt;
+        let last = view.last;
+        let filled = view.filled;
+        let actor = crdt.actor();
+        let digest = crdt.digest();
+        let row = row_of(ring, view.partition);
         let is_same = (actor, last, filled, digest, row)
             == (before.actor, before.last, before.filled, before.digest, before.row);
         let is_busy = crdt.is_busy() || crdt.has_open_batch();
         let state = (!is_same && !is_busy).then(|| {
-            let (dots, seen) = (crdt.dots(), crdt.seen().clone());
+            let dots = crdt.dots();
+            let seen = crdt.seen().clone();
             State { since: at, actor, last, filled, row, digest, dots, seen }
         });
         Self { state, is_busy, durable: view.durable, view: crdt.view() }
@@ -38,6 +43,7 @@ impl<'a> Observed<'a> {
 /// The row of a partition.
 pub(super) fn row_of(ring: &Ring, partition: PartitionId) -> RowState {
     let row = ring.row(partition);
-    let (target, nodes) = (row.target.iter().copied().collect(), row.nodes().collect());
+    let target = row.target.iter().copied().collect();
+    let nodes = row.nodes().collect();
     RowState { epoch: row.epoch, target, nodes, is_moving: row.is_moving() }
 }

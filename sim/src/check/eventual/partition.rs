@@ -38,7 +38,8 @@ pub(super) struct Partition {
 impl Partition {
     pub(super) fn new(id: PartitionId) -> Self {
         let replicas = (1..=MOST_NODES as u32).map(NodeId).map(Replica::new).collect();
-        let (ledger, writes) = (Ledger::default(), Vec::new());
+        let ledger = Ledger::default();
+        let writes = Vec::new();
         Self {
             id,
             ledger,
@@ -91,8 +92,12 @@ impl Partition {
             self.backdated.extend(added.iter().map(|record| record.dot));
         }
         for record in added {
-            let (dot, itself, removal) = (record.dot, Kept::NotYet, Kept::NotYet);
-            let (at, clock, synced_by_writer) = (found.at, clock.latest, false);
+            let dot = record.dot;
+            let itself = Kept::NotYet;
+            let removal = Kept::NotYet;
+            let at = found.at;
+            let clock = clock.latest;
+            let synced_by_writer = false;
             let written = Written { record, writer, at, clock, synced_by_writer, itself, removal };
             if !self.ledger.add(written) {
                 nothing_lost::report_repeated(self, writer, dot, found);
@@ -125,7 +130,8 @@ impl Partition {
         let mut keys = Vec::new();
         for place in places {
             let Some(key) = place.key() else { continue };
-            let (records, shown) = (self.records_of(&state, key), Shown::in_view(view, key, now));
+            let records = self.records_of(&state, key);
+            let shown = Shown::in_view(view, key, now);
             one_type::check(self, node, &records, found);
             as_in_redis::check_view(self, (node, now), key, (records, &shown), found);
             keys.push((place, shown));

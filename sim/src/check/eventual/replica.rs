@@ -95,7 +95,8 @@ pub(super) struct Replica {
 
 impl Replica {
     pub(super) fn new(node: NodeId) -> Self {
-        let (states, removed) = (vec![State::default()], BTreeMap::new());
+        let states = vec![State::default()];
+        let removed = BTreeMap::new();
         Self {
             node,
             states,
@@ -135,7 +136,8 @@ impl Replica {
 
     /// A turn has changed it.
     pub(super) fn advance(&mut self, state: State) {
-        let (position, before) = (self.states.len(), &self.states[self.states.len() - 1]);
+        let position = self.states.len();
+        let before = &self.states[self.states.len() - 1];
         self.removed.extend(before.beyond(&state).map(|dot| (dot, position)));
         self.merged_at.retain(|peer, _| state.row.nodes.has(*peer));
         self.states.push(state);

@@ -89,7 +89,9 @@ impl Shown {
 
 /// The value and the deadline of a cell, whose records are in the order of rank.
 fn read_cell(records: &[&Written]) -> (Option<Vec<u8>>, Option<WallTime>) {
-    let (mut value, mut deadline, mut added) = (None, None, None);
+    let mut value = None;
+    let mut deadline = None;
+    let mut added = None;
     let mut score = None;
     for written in records {
         match &written.record.content {
@@ -101,7 +103,9 @@ fn read_cell(records: &[&Written]) -> (Option<Vec<u8>>, Option<WallTime>) {
                 *score.get_or_insert(0.0) += f64::from_bits(*amount as u64);
             }
             RecordContent::Value { bytes, deadline: own, .. } => {
-                (value, deadline, added) = (Some(&bytes[..]), *own, None);
+                value = Some(&bytes[..]);
+                deadline = *own;
+                added = None;
             }
             RecordContent::Slot { amount, .. } => *added.get_or_insert(0) += amount,
             RecordContent::Deadline(later) if !written.is_renewal() => deadline = *later,
@@ -130,7 +134,8 @@ impl fmt::Display for Described<'_> {
         let until = |at: Option<WallTime>| at.map(|at| format!(" until {}", at.0));
         write!(formatter, "a {}{}", shown.kind.name(), until(shown.deadline).unwrap_or_default())?;
         for (name, Element { value, deadline }) in &shown.elements {
-            let (name, value) = (name.escape_ascii(), value[..value.len().min(24)].escape_ascii());
+            let name = name.escape_ascii();
+            let value = value[..value.len().min(24)].escape_ascii();
             let sign = if matches!(shown.kind, Kind::String | Kind::Set) { "" } else { "=" };
             write!(formatter, " [{name}{sign}{value}{}]", until(*deadline).unwrap_or_default())?;
         }

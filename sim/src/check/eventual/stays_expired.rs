@@ -23,10 +23,12 @@ pub(super) fn check(
     new: &State,
     found: &mut Violations,
 ) {
-    let (ledger, before) = (&partition.ledger, partition.replica(node).now());
+    let ledger = &partition.ledger;
+    let before = partition.replica(node).now();
     for gone in before.beyond(new).filter_map(|dot| ledger.get(dot)) {
         let Some(at) = gone.deadline().filter(|at| *at <= now) else { continue };
-        let (end, cell) = (Stamp::at(at), &gone.record.element);
+        let end = Stamp::at(at);
+        let cell = &gone.record.element;
         let is_orphan = |it: &&Written| {
             (it.kind().is_some() && before.holds(it.dot()) && new.holds(it.dot()))
                 && (cell.is_none() || *cell == it.record.element)

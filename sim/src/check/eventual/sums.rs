@@ -66,7 +66,8 @@ impl Sums {
         let element = shown.and_then(|shown| shown.elements.values().next());
         let value = element.map_or(Some(0), |element| integer(&element.value)).unwrap_or(-1);
         for digit in 0..32 {
-            let (times, outcome) = (value >> (2 * digit) & 3, own.get(digit));
+            let times = value >> (2 * digit) & 3;
+            let outcome = own.get(digit);
             let expected = match outcome {
                 None if times > 0 => "was never sent",
                 Some(Outcome::Refused) if times > 0 => "was refused",
@@ -74,7 +75,8 @@ impl Sums {
                 Some(Outcome::Done) if times == 0 && !may_lack(digit) => "was acknowledged",
                 _ => continue,
             };
-            let (name, command) = (name.escape_ascii(), command(counter as usize, digit));
+            let name = name.escape_ascii();
+            let command = command(counter as usize, digit);
             return found.report(NAME, || {
                 format!("`{command}` {expected}, but {name} is {value}, which has it {times} times")
             });
@@ -114,7 +116,8 @@ mod tests {
     use crate::check::eventual::shown::Element;
 
     fn is_right(value: i64, is_whole: bool) -> bool {
-        let (mut sums, mut found) = (Sums::default(), Violations::default());
+        let mut sums = Sums::default();
+        let mut found = Violations::default();
         for outcome in [Outcome::Done, Outcome::Unknown, Outcome::Refused] {
             let (number, _) = sums.next();
             sums.answered(number, outcome);

@@ -107,7 +107,8 @@ impl Checkers {
     }
 
     pub(super) fn judge_exports(&mut self) {
-        let (ExportFits { past, waiting }, mut steps) = (&mut self.exports, BTreeMap::new());
+        let ExportFits { past, waiting } = &mut self.exports;
+        let mut steps = BTreeMap::new();
         for (export, error_ms) in waiting.drain(..) {
             for id in export.parts.iter().map(|it| it.id).chain([PartitionId::RING]) {
                 steps.entry(id).or_insert_with(|| past.steps(id));
@@ -153,7 +154,8 @@ impl Judge<'_> {
     fn span(&self, error_ms: u64) -> [Moment; 2] {
         let Some(until) = self.export.until else { return [self.export.at; 2] };
         let error_ms = error_ms + ROUNDING_MS;
-        let (from, to) = (until.minus_ms(error_ms), until.plus_ms(error_ms));
+        let from = until.minus_ms(error_ms);
+        let to = until.plus_ms(error_ms);
         let entries = self.export.parts.iter().flat_map(|part| self.entries(part.id));
         let flushes = entries.filter(|it| it.1.contains(&Step::Flush)).map(|it| it.0.proposed);
         [flushes.filter(|at| at.plus_ms(FLUSH_MS) >= from).fold(from, Moment::min), to]
@@ -193,7 +195,8 @@ impl Judge<'_> {
         if part.entries() > 0 {
             self.past.entry(part.id, part.last)?;
         }
-        let (log, steps) = (self.past.log(part.id), &self.steps[&part.id]);
+        let log = self.past.log(part.id);
+        let steps = &self.steps[&part.id];
         let known =
             (0..part.entries()).rfind(|at| log[*at].digest.is_some() || !steps[*at].is_empty());
         known.map_or(Some(0), |at| log[at].digest)
@@ -212,7 +215,8 @@ impl Judge<'_> {
         if self.export.until.is_none() || self.past.entry(part.id, part.last).is_none() {
             return Ok(());
         }
-        let (log, steps) = (self.past.log(part.id), &self.steps[&part.id]);
+        let log = self.past.log(part.id);
+        let steps = &self.steps[&part.id];
         let is_plain = |own: &[Step]| !own.iter().any(|it| matches!(it, Step::Finish(..)));
         let plain = (0..part.entries()).filter(|at| is_plain(&steps[*at]));
         let plain = plain.filter(|at| steps[*at].contains(&Step::Flush));
@@ -272,7 +276,8 @@ impl Judge<'_> {
                 let Some(has) = share.is_in(part, log) else { continue };
                 let (right, other) = *known.entry(batch).or_insert((has, part.id));
                 if has != right {
-                    let (verb, other) = (if has { "has" } else { "lacks" }, other.0);
+                    let verb = if has { "has" } else { "lacks" };
+                    let other = other.0;
                     return Err(format!(
                         "an export splits a transaction; {part} {verb} {batch:?}, unlike p{other}"
                     ));

@@ -67,9 +67,10 @@ impl Past {
 
     /// An entry is committed. After a loss of writes, it replaces those from its index on.
     pub(in crate::check) fn committed(&mut self, at: Moment, entry: (PartitionId, Index, Term)) {
-        let ((id, index, term), known) = (entry, self.proposed.remove(&entry));
-        let ((proposed, bytes), log) =
-            (known.unwrap_or_default(), self.logs.entry(id).or_default());
+        let (id, index, term) = entry;
+        let known = self.proposed.remove(&entry);
+        let (proposed, bytes) = known.unwrap_or_default();
+        let log = self.logs.entry(id).or_default();
         log.truncate(index.previous().0 as usize);
         log.push(Entry { term, proposed, committed: at, digest: None, bytes });
     }
@@ -118,7 +119,8 @@ impl Past {
     pub(super) fn steps(&self, id: PartitionId) -> Vec<Vec<Step>> {
         let mut parts = Vec::new();
         let of_entry = |entry: &Entry| {
-            let (part, mut steps) = (part_of_batch(&entry.bytes), Vec::new());
+            let part = part_of_batch(&entry.bytes);
+            let mut steps = Vec::new();
             parts.extend_from_slice(part.map_or(&[], |(part, _)| part));
             if part.is_none_or(|(_, is_last)| is_last) {
                 let body = if part.is_some() { &parts } else { batch::body_of(&entry.bytes) };

@@ -100,7 +100,8 @@ fn check_change(
     earlier: Option<&Ground>,
     has_failed: bool,
 ) -> Result<(), String> {
-    let (belief, id) = (step.after[&node].belief, node.0);
+    let belief = step.after[&node].belief;
+    let id = node.0;
     if step.heard_of(node).any(|it| it.belief == belief) {
         return Ok(());
     }

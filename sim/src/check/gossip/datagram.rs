@@ -69,12 +69,14 @@ impl Datagram {
     pub(crate) fn read(cluster: ClusterId, peer: SocketAddr, bytes: &[u8]) -> Option<Self> {
         let reader = &mut Reader::new(bytes);
         let is_sound = reader.u32().ok()? == checksum(0, reader.rest());
-        let (_version, its_cluster) = (reader.u8().ok()?, ClusterId(reader.u64().ok()?));
+        let _version = reader.u8().ok()?;
+        let its_cluster = ClusterId(reader.u64().ok()?);
         Self::take(peer, reader).ok().filter(|_| is_sound && its_cluster == cluster)
     }
 
     fn take(peer: SocketAddr, reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (sender, _incarnation) = (node(reader)?, reader.u64()?);
+        let sender = node(reader)?;
+        let _incarnation = reader.u64()?;
         let message = message(reader)?;
         Ok(Self { peer, sender, message, updates: list(reader, update)? })
     }
@@ -88,7 +90,8 @@ fn message(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
     Ok(match reader.u8()? {
         1 => Message::Ping(probe(reader)?),
         2 => {
-            let (probe, _address) = (probe(reader)?, address(reader)?);
+            let probe = probe(reader)?;
+            let _address = address(reader)?;
             Message::PingReq { probe, wait: Span::millis(reader.u32()?.into()) }
         }
         3 => Message::Ack(probe(reader)?),
@@ -105,8 +108,11 @@ fn message(reader: &mut Reader<'_>) -> Result<Message, Malformed> {
 }
 
 fn update(reader: &mut Reader<'_>) -> Result<Update, Malformed> {
-    let (subject, belief, address) = (node(reader)?, belief(reader)?, address(reader)?);
-    let (_fingerprint, about) = (reader.u64()?, reader.u16()?);
+    let subject = node(reader)?;
+    let belief = belief(reader)?;
+    let address = address(reader)?;
+    let _fingerprint = reader.u64()?;
+    let about = reader.u16()?;
     reader.take(about.into())?;
     let accusers = match belief.liveness {
         Liveness::Suspect => list(reader, node)?,
@@ -118,7 +124,9 @@ fn update(reader: &mut Reader<'_>) -> Result<Update, Malformed> {
 }
 
 fn line(reader: &mut Reader<'_>) -> Result<(NodeId, Belief), Malformed> {
-    let (subject, belief, _tag) = (node(reader)?, belief(reader)?, reader.u32()?);
+    let subject = node(reader)?;
+    let belief = belief(reader)?;
+    let _tag = reader.u32()?;
     Ok((subject, belief))
 }
 

@@ -63,7 +63,8 @@ impl News {
 }
 
 fn is_taken(step: &Step<'_>, update: &Update) -> Result<(), String> {
-    let (node, timing) = (update.node, step.turn.timing);
+    let node = update.node;
+    let timing = step.turn.timing;
     let held = step.after.get(&node).map(|it| it.belief);
     if node == step.turn.node {
         let is_open = step.is_member() && held <= Some(update.belief);
@@ -88,7 +89,8 @@ fn is_taken(step: &Step<'_>, update: &Update) -> Result<(), String> {
 }
 
 fn names_accusers(step: &Step<'_>, update: &Update, grounds: &Grounds) -> Result<(), String> {
-    let (node, named) = (update.node, &update.accusers);
+    let node = update.node;
+    let named = &update.accusers;
     if update.belief.liveness != Liveness::Suspect {
         return Ok(());
     }

@@ -99,7 +99,8 @@ impl Probes {
             let ping = pings.next().filter(|it| it.target == request.target);
             let ping =
                 ping.ok_or_else(|| format!("ignores a ping-req of node {}", datagram.sender.0))?;
-            let (requester, ends_at) = (datagram.peer, step.turn.now.plus(wait));
+            let requester = datagram.peer;
+            let ends_at = step.turn.now.plus(wait);
             self.favours.push(Favour { ping, requester, request, ends_at, has_nacked: false });
         }
         Ok(())
@@ -145,8 +146,8 @@ impl Probes {
             return Ok(());
         }
         let has_ack = self.own.is_some_and(|it| ack_of(step, it.probe).is_some());
-        let (right, health) =
-            (step.health_before.saturating_sub(has_ack.into()), step.turn.machine.health());
+        let right = step.health_before.saturating_sub(has_ack.into());
+        let health = step.turn.machine.health();
         require!(health == right, "has a local health of {health} instead of {right}");
         Ok(())
     }
@@ -206,7 +207,8 @@ impl Probes {
         ping: &Datagram,
         probe: Probe,
     ) -> Result<(), String> {
-        let (timing, target) = (step.turn.timing, probe.target);
+        let timing = step.turn.timing;
+        let target = probe.target;
         require!(!step.has_left, "probes after it has left");
         require!(target != step.turn.node, "probes itself");
         require!(self.own.is_none(), "probes twice in a period");

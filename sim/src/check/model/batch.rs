@@ -39,8 +39,11 @@ pub fn each(
     while !reader.is_empty() {
         let mut forwarded = None;
         if reader.u8()? != 0 {
-            let (node, life, number) = (reader.u32()?, reader.u64()?, reader.u64()?);
-            let (settled, _protocol) = (reader.u64()?, reader.u8()?);
+            let node = reader.u32()?;
+            let life = reader.u64()?;
+            let number = reader.u64()?;
+            let settled = reader.u64()?;
+            let _protocol = reader.u8()?;
             forwarded = Some(Forwarded { node, life, number, settled });
         }
         let operation = match reader.bytes()? {
@@ -57,9 +60,11 @@ pub fn each(
 /// operations.
 pub fn evicted(operation: &[u8]) -> Option<Vec<(Place, u64)>> {
     const EVICT: u8 = 5;
-    let (mut reader, mut keys) = (Reader::new(operation.strip_prefix(&[EVICT])?), Vec::new());
+    let mut reader = Reader::new(operation.strip_prefix(&[EVICT])?);
+    let mut keys = Vec::new();
     while !reader.is_empty() {
-        let (keyspace, version) = (reader.u8().ok()?, reader.u64().ok()?);
+        let keyspace = reader.u8().ok()?;
+        let version = reader.u64().ok()?;
         keys.push(((keyspace, reader.short().ok()?.to_vec()), version));
     }
     Some(keys)

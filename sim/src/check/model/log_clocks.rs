@@ -65,7 +65,9 @@ impl LogClocks {
                 self.jumps.push((at, Some(view.partition), ahead.abs_diff(log.ahead)));
             }
         }
-        (log.entry, log.ahead, *is_warm) = ((view.term, view.last), ahead, true);
+        log.entry = (view.term, view.last);
+        log.ahead = ahead;
+        *is_warm = true;
     }
 
     pub(crate) fn of(&self, partition: PartitionId) -> LogClock {

@@ -47,7 +47,8 @@ struct Rules {
 impl User {
     /// Applies rules, with spaces between them, to a new user. Those for logins are ignored.
     pub(crate) fn new(rules: &[u8]) -> Self {
-        let (mut all, mut at) = (vec![Rules::default()], 0);
+        let mut all = vec![Rules::default()];
+        let mut at = 0;
         let text = String::from_utf8_lossy(rules).replace('(', " ( ").replace(')', " ) ");
         for rule in text.split_whitespace() {
             match rule {
@@ -80,7 +81,10 @@ impl Rules {
             "nocommands" => self.add("-@all"),
             "allkeys" => self.add("~*"),
             "allchannels" => self.add("&*"),
-            "resetkeys" => (self.readable, self.writable) = (Vec::new(), Vec::new()),
+            "resetkeys" => {
+                self.readable = Vec::new();
+                self.writable = Vec::new();
+            }
             "resetchannels" => self.channels.clear(),
             _ if let Some(name) = rule.strip_prefix(['+', '-']) => {
                 self.commands.push((name.to_lowercase(), rule.starts_with('+')));
@@ -119,7 +123,8 @@ impl Rules {
         if !channels.iter().all(has_channel) {
             return Some(Denial::Channel);
         }
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words.iter().map(Vec::as_slice).collect::<Vec<_>>());
         if !spec.keys_in(&args).all(|(at, key)| self.has_key(&words[at], needs(spec, key, words))) {
             return Some(Denial::Key);

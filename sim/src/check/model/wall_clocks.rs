@@ -31,7 +31,8 @@ impl Clocks {
     /// By how many milliseconds clocks have ever differed, from each other or from themselves.
     pub fn spread(&self) -> u64 {
         let offsets = || self.ahead.iter().flatten().map(|(_, ahead)| *ahead);
-        let (least, most) = (offsets().min(), offsets().max());
+        let least = offsets().min();
+        let most = offsets().max();
         most.zip(least).map_or(0, |(most, least)| most.abs_diff(least))
     }
 

@@ -106,7 +106,9 @@ pub(super) fn read(link: Link, bytes: &[u8], frames: &mut Vec<Frame>) {
 }
 
 fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed> {
-    let (length, _inverted, checksum) = (reader.u32()?, reader.u32()?, reader.u32()?);
+    let length = reader.u32()?;
+    let _inverted = reader.u32()?;
+    let checksum = reader.u32()?;
     let whole = reader.take(length as usize)?;
     let reader = &mut Reader::new(whole);
     let kind = reader.u8()?;
@@ -117,25 +119,30 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     if xxh3_64(whole) as u32 != checksum {
         return Err(Malformed);
     }
-    let (peer, is_relayed) = (link.peer, false);
+    let peer = link.peer;
+    let is_relayed = false;
     let frame = |partition, term, body| Frame { peer, is_relayed, partition, term, body };
     Ok(match kind {
         RELAY => take_relayed(link.own, reader)?,
         PIECE => Some(frame(PartitionId(0), Term(0), Body::Piece)),
         ANSWER => Some(frame(PartitionId(reader.u32()?), Term(0), Body::Answer)),
         EVENTUAL => {
-            let (_version, partition) = (reader.u8()?, PartitionId(reader.u32()?));
+            let _version = reader.u8()?;
+            let partition = PartitionId(reader.u32()?);
             take_eventual(reader)?.map(|body| frame(partition, Term(0), body))
         }
         _ => {
-            let (partition, term) = (PartitionId(reader.u32()?), Term(reader.u64()?));
+            let partition = PartitionId(reader.u32()?);
+            let term = Term(reader.u64()?);
             Some(frame(partition, term, take_raft(kind, reader)?))
         }
     })
 }
 
 fn take_relayed(own: NodeId, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed> {
-    let (from, to, _life) = (NodeId(reader.u32()?), NodeId(reader.u32()?), reader.u64()?);
+    let from = NodeId(reader.u32()?);
+    let to = NodeId(reader.u32()?);
+    let _life = reader.u64()?;
     if own != from && own != to {
         return Ok(None);
     }
@@ -147,7 +154,8 @@ fn take_relayed(own: NodeId, reader: &mut Reader<'_>) -> Result<Option<Frame>, M
 fn take_eventual(reader: &mut Reader<'_>) -> Result<Option<Body>, Malformed> {
     Ok(match reader.u8()? {
         SUMMARY => {
-            let (_actor, _last) = (reader.u64()?, reader.u64()?);
+            let _actor = reader.u64()?;
+            let _last = reader.u64()?;
             Some(Body::Summary { digest: reader.u64()? })
         }
         _ => None,
@@ -157,15 +165,21 @@ fn take_eventual(reader: &mut Reader<'_>) -> Result<Option<Body>, Malformed> {
 fn take_raft(kind: u8, reader: &mut Reader<'_>) -> Result<Body, Malformed> {
     Ok(match kind {
         APPEND_ENTRIES => {
-            let (previous, _previous_term) = (index(reader)?, reader.u64()?);
-            let (commit, round, asks_reply) = (index(reader)?, reader.u64()?, flag(reader)?);
-            let (_heal, _age) = (reader.u64()?, reader.u64()?);
+            let previous = index(reader)?;
+            let _previous_term = reader.u64()?;
+            let commit = index(reader)?;
+            let round = reader.u64()?;
+            let asks_reply = flag(reader)?;
+            let _heal = reader.u64()?;
+            let _age = reader.u64()?;
             let has_entries = !reader.is_empty();
             Body::Append(Append { previous, commit, round, asks_reply, has_entries })
         }
         APPEND_REPLY => {
-            let (life, matched) = (Life(reader.u64()?), index(reader)?);
-            let (_commit, _round) = (reader.u64()?, reader.u64()?);
+            let life = Life(reader.u64()?);
+            let matched = index(reader)?;
+            let _commit = reader.u64()?;
+            let _round = reader.u64()?;
             Body::Ack(Ack { life, matched, is_damaged: flag(reader)? })
         }
         APPEND_REFUSED => Body::Refusal(Refusal {

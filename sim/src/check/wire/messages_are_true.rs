@@ -34,7 +34,9 @@ pub(super) fn check(step: &Step<'_>, level: Level) -> Result<(), String> {
 }
 
 fn check_candidate(step: &Step<'_>, frame: &Frame, ask: AskVote) -> Result<(), String> {
-    let (old, new, own) = (step.before(), step.after(), step.replica.node);
+    let old = step.before();
+    let new = step.after();
+    let own = step.replica.node;
     require!(!old.damaged || !new.damaged, "asks for a vote although it is damaged");
     require!(old.voters.has(own) || new.voters.has(own), "asks for a vote, but is no voter");
     require!(!keeps_leader(step), "asks for a vote although it has a leader");
@@ -47,7 +49,9 @@ fn check_candidate(step: &Step<'_>, frame: &Frame, ask: AskVote) -> Result<(), S
 
 /// `VoteIsEarned` checks the votes themselves, which change the state of a replica.
 fn check_vote(step: &Step<'_>, frame: &Frame, vote: VoteReply, level: Level) -> Result<(), String> {
-    let (old, new, candidate) = (step.before(), step.after(), frame.peer);
+    let old = step.before();
+    let new = step.after();
+    let candidate = frame.peer;
     let mut asks =
         step.received().filter(|it| it.peer == candidate).filter_map(|it| match it.body {
             Body::AskVote(ask) if ask.is_pre => Some((it.term, ask.end)),
@@ -95,7 +99,8 @@ fn check_hint(step: &Step<'_>, frame: &Frame, refusal: Refusal) -> Result<(), St
 }
 
 fn check_order(step: &Step<'_>, frame: &Frame, last: Index) -> Result<(), String> {
-    let (new, heir) = (step.after(), frame.peer);
+    let new = step.after();
+    let heir = frame.peer;
     require!(new.voters.has(heir), "hands over to node {}, which is no voter", heir.0);
     let has_all = last == new.last && step.observed.matched.contains(&(heir, last));
     require!(has_all, "hands over to node {}, which lacks entries or is damaged", heir.0);
@@ -104,7 +109,8 @@ fn check_order(step: &Step<'_>, frame: &Frame, last: Index) -> Result<(), String
 
 /// Whether the replica has the same leader before and after the turn, and no message from it.
 fn keeps_leader(step: &Step<'_>) -> bool {
-    let (old, new) = (step.before(), step.after());
+    let old = step.before();
+    let new = step.after();
     let may_have_returned = step.traffic.received.iter().any(|it| Some(it.peer) == old.leader);
     old.leader.is_some() && old.leader == new.leader && old.term == new.term && !may_have_returned
 }

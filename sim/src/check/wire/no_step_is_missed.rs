@@ -178,7 +178,8 @@ impl Leadership {
     }
 
     fn commits(&self, step: &Step<'_>) -> Result<(), String> {
-        let (old, new) = (step.before(), step.after());
+        let old = step.before();
+        let new = step.after();
         let may_wait = step.traffic.now < self.free_at && new.commit <= self.inherited;
         if new.commit == new.last || may_wait || old.voters != new.voters {
             return Ok(());
@@ -196,7 +197,8 @@ impl Leadership {
 
     /// The follower whose reply has just arrived keeps up, unless it needs entries from files.
     fn spreads_commit(&mut self, step: &Step<'_>, sends_snapshot: bool) -> Result<(), String> {
-        let (old, new) = (step.before(), step.after());
+        let old = step.before();
+        let new = step.after();
         let has_committed = new.commit > old.commit && old.role == Role::Leader;
         for &(node, matched) in step.observed.matched {
             let owed = &mut self.followers.entry(node).or_default().notice;
@@ -245,7 +247,8 @@ impl Leadership {
 }
 
 fn takes_term(step: &Step<'_>) -> Result<(), String> {
-    let (old, new) = (step.before(), step.after());
+    let old = step.before();
+    let new = step.after();
     let is_intact = !old.damaged && !new.damaged;
     // It may have won an election within the turn, or followed a leader for a moment.
     let is_append = |it: &Frame| matches!(it.body, Body::Append(_));

@@ -60,7 +60,8 @@ impl Dialogs {
         step: &Step,
         within: Option<Time>,
     ) -> Option<(&'static str, String)> {
-        let (client, begun) = (self.clients[name], world.now());
+        let client = self.clients[name];
+        let begun = world.now();
         let Self { variables, scanned, .. } = self;
         let mut dialog = Dialog { world, client, began: Moment(begun), variables, scanned };
         if let Err(what) = dialog.play(step) {
@@ -81,7 +82,8 @@ struct Dialog<'w> {
 
 impl Dialog<'_> {
     fn play(&mut self, step: &Step) -> Result<(), String> {
-        let (client, now) = (self.client, self.world.now());
+        let client = self.client;
+        let now = self.world.now();
         match step {
             Step::Send(words) => self.send(words, false),
             Step::SendReported(words) => self.send(words, true),
@@ -125,7 +127,8 @@ impl Dialog<'_> {
     }
 
     fn expect(&mut self, pattern: &str, with_pushes: bool) -> Result<(), String> {
-        let (got, pattern) = (self.next(with_pushes)?, self.fill(pattern));
+        let got = self.next(with_pushes)?;
+        let pattern = self.fill(pattern);
         if let (Some(name), Some(number)) = (pattern.strip_prefix(":$"), got.strip_prefix(':')) {
             self.variables.insert(format!("${name}"), number.into());
         } else if !pattern::fits(&got, &pattern) {
@@ -193,7 +196,8 @@ impl Dialog<'_> {
 
     /// Lets time pass until a value has arrived, and no longer.
     fn next(&mut self, with_pushes: bool) -> Result<String, String> {
-        let (mut until, most) = (self.world.now(), self.world.now() + PATIENCE);
+        let mut until = self.world.now();
+        let most = self.world.now() + PATIENCE;
         while until < most && self.world.violation().is_none() {
             self.world.run_until(until);
             if let Some(got) = self.take(with_pushes) {
@@ -207,7 +211,8 @@ impl Dialog<'_> {
 
     /// Takes the first value that has arrived. Pushes that are not wanted stay where they are.
     fn take(&mut self, with_pushes: bool) -> Option<String> {
-        let (inbox, mut at) = (self.world.connections[self.client].inbox.as_mut()?, 0);
+        let inbox = self.world.connections[self.client].inbox.as_mut()?;
+        let mut at = 0;
         let (text, length) = loop {
             let (value, length) = decode(&inbox[at..]).expect("nodes send valid RESP")?;
             if with_pushes || inbox[at] != b'>' {
@@ -217,7 +222,8 @@ impl Dialog<'_> {
         };
         let reply: Vec<u8> = inbox.drain(at..at + length).collect();
         self.world.clients().check_cursors(self.began, &reply, false);
-        let (now, party) = (self.world.now(), Party::client(self.client));
+        let now = self.world.now();
+        let party = Party::client(self.client);
         self.world.trace.tell(now, party, Kind::Routine, format_args!("gets {text:?}"));
         Some(text)
     }

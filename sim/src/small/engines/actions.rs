@@ -61,7 +61,8 @@ pub(in crate::small) trait OfEngines {
 
     /// A hint of the driver about another node, true or not.
     fn hint(&mut self, pick: Pick) -> Verdict {
-        let (at, other) = (pick.node(NODES), id(pick.other(NODES)));
+        let at = pick.node(NODES);
+        let other = id(pick.other(NODES));
         let hint = pick.one_of(&["reset", "refusing", "dead", "alive", "alive"]);
         note!("n{} hears that n{} is {hint}", at + 1, other.0);
         self.engines().turn(at, |turn| match hint {

@@ -129,7 +129,8 @@ impl Engines {
             turn.client_opened(client);
             for command in commands {
                 let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let mut buffer = ArgsBuffer::default();
+                let mut bytes = Vec::new();
                 if turn.request(client, &buffer.compose(&mut bytes, &words)) == Admission::Busy {
                     break;
                 }

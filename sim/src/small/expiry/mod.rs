@@ -285,7 +285,8 @@ impl ExpiryWorld {
     /// The log may be far from the wall clocks by now. A Unix time must still be right, and so must
     /// a TTL after a restart of all nodes.
     fn check_calm_clock(&mut self) -> Verdict {
-        let (key, millis) = (self.keys.len(), 60_000);
+        let key = self.keys.len();
+        let millis = 60_000;
         self.allowance = Some(Allowance { early: CONVERSION, late: CONVERSION });
         let ends_at = self.engines.wall(0).0 + millis;
         self.ask(|world| world.send_set(0, millis, &format!("PXAT {ends_at}")))?;

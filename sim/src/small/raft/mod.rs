@@ -186,7 +186,8 @@ impl RaftWorld {
     /// Tells each node what heartbeats would: whom it hears, and who does not lead or follow it.
     fn exchange_heartbeats(&mut self) -> Verdict {
         for (at, other) in pairs(self.nodes.len()) {
-            let (node, peer) = (&self.nodes[at], &self.nodes[other]);
+            let node = &self.nodes[at];
+            let peer = &self.nodes[other];
             let is_heard = peer.is_up() && !self.network.is_cut(other, at);
             let leads = peer.leads() && peer.term() == node.term();
             if node.hears(id(other)) != is_heard {

@@ -22,9 +22,12 @@ pub(super) fn within(records: &[&Record], times: &Range<Time>) -> Vec<Item> {
     let mut open: BTreeMap<(Party, Topic<'_>), (&'static str, &Record)> = BTreeMap::new();
     let mut bands = Vec::new();
     let mut close = |(kind, first): (&'static str, &Record), end: Time| {
-        let (at, end) = (first.at.max(times.start), end.min(times.end));
+        let at = first.at.max(times.start);
+        let end = end.min(times.end);
         if at < end {
-            let (party, partition, text) = (first.party, first.partition, first.text.clone());
+            let party = first.party;
+            let partition = first.partition;
+            let text = first.text.clone();
             bands.push(Item { at, span: end - at, party, kind, partition, peer: None, text });
         }
     };
@@ -71,8 +74,10 @@ mod tests {
 
     #[test]
     fn a_crash_ends_roles_but_not_faults() {
-        let (mut trace, node) = (Trace::detailed(), Party::node(0));
-        let (partition, term) = (PartitionId(1), Term(1));
+        let mut trace = Trace::detailed();
+        let node = Party::node(0);
+        let partition = PartitionId(1);
+        let term = Term(1);
         trace.event(0, NodeId(1), &Event::Campaigning { partition, term });
         trace.event(10, NodeId(1), &Event::Leading { partition, term });
         trace.conditions(15, vec![(node, "disk slow".into())]);

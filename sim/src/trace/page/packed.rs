@@ -47,7 +47,8 @@ pub(super) struct Packed {
 impl Packed {
     /// Packs items that are in order of time. Cuts each text but that of a violation to a length.
     pub(super) fn new(items: &[Item], length: usize) -> Self {
-        let (mut packed, mut before) = (Self::default(), 0);
+        let mut packed = Self::default();
+        let mut before = 0;
         for item in items {
             let end = item.text.char_indices().nth(length).filter(|_| item.kind != "violation");
             let (mut pattern, numbers) =
@@ -113,11 +114,14 @@ fn in_order<T>(list: BTreeMap<T, usize>) -> Vec<T> {
 
 /// The pattern of a text, and its numbers. Leading zeros become numbers of their own.
 fn split(text: &str) -> (String, Vec<u64>) {
-    let (mut pattern, mut numbers, mut digits) = (String::new(), Vec::new(), 0);
+    let mut pattern = String::new();
+    let mut numbers = Vec::new();
+    let mut digits = 0;
     for letter in on_one_line(text).chars() {
         match (letter.to_digit(10).map(u64::from), numbers.last_mut()) {
             (Some(digit), Some(last)) if *last > 0 && (1..MOST_DIGITS).contains(&digits) => {
-                (*last, digits) = (*last * 10 + digit, digits + 1);
+                *last = *last * 10 + digit;
+                digits += 1;
             }
             (Some(digit), _) => {
                 pattern.push(NUMBER);

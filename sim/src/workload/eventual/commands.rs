@@ -21,12 +21,13 @@ impl Eventual {
         workload: EventualWorkload,
         clients: &mut Clients<'_>,
     ) {
-        let (chance, is_flushed) =
-            (&mut clients.machines.chances.eventual, sender.keyspace == KEYSPACES[1]);
+        let chance = &mut clients.machines.chances.eventual;
+        let is_flushed = sender.keyspace == KEYSPACES[1];
         if is_flushed && chance.chance(workload.flushes, 1_000) {
             return self.send_line(client, "FLUSHDB".into(), true, clients);
         }
-        let (some, other) = (chance.up_to(workload.keys), chance.up_to(workload.keys));
+        let some = chance.up_to(workload.keys);
+        let other = chance.up_to(workload.keys);
         let (line, writes) = match chance.up_to(99) {
             0..12 if !is_flushed => {
                 let id =
@@ -79,7 +80,8 @@ fn eventual_write(workload: EventualWorkload, clients: &mut Clients<'_>) -> Stri
     let other_kind = TYPES[chance.up_to(4) as usize];
     let letter = if chance.chance(workload.wrong_type, 100) { other_kind } else { kind };
     let key = format!("{letter}{}", chance.up_to(workload.keys - 1));
-    let (element, number) = (chance.up_to(workload.keys), chance.between(1, 9));
+    let element = chance.up_to(workload.keys);
+    let number = chance.between(1, 9);
     let padding =
         if chance.chance(workload.long_values, 100) { LONG + chance.up_to(LONG) } else { 0 };
     if chance.chance(workload.deadlines, 100) {
@@ -115,7 +117,8 @@ fn eventual_write(workload: EventualWorkload, clients: &mut Clients<'_>) -> Stri
 fn log_in(client: usize, clients: &mut Clients<'_>) {
     let chance = &mut clients.machines.chances.eventual;
     let number = chance.up_to(2) as u8;
-    let (user, password) = (format!("u{number}"), format!("p{}", chance.up_to(1)));
+    let user = format!("u{number}");
+    let password = format!("p{}", chance.up_to(1));
     let words = [b"AUTH", user.as_bytes(), password.as_bytes()];
     clients.send_unrecorded(client, &words, OnAnswer::LoggedIn(Some(number)));
 }

@@ -74,7 +74,8 @@ impl Workload for Eventual {
         let working = (0..workload.clients).map(|at| (Task::Works, KEYSPACES[at / 2 % 2]));
         let changing = workload.changes_kind.then_some((Task::ChangesKind, CHANGING));
         for (task, keyspace) in working.chain(changing).chain([(Task::Probes, KEYSPACES[0])]) {
-            let (client, level) = (clients.add_client(), Ack::Local);
+            let client = clients.add_client();
+            let level = Ack::Local;
             let state =
                 EventualClient { task, keyspace, level, is_spoiled: false, is_served: false };
             self.states[client] = Some(state);
@@ -121,7 +122,8 @@ impl Workload for Eventual {
         let chance = &mut clients.machines.chances.eventual;
         let is_careful = state.task == Task::Works && chance.chance(workload.levels, 100);
         let careful = if chance.chance(1, 2) { Ack::Majority } else { Ack::All };
-        (state.level, state.is_spoiled) = (if is_careful { careful } else { Ack::Local }, false);
+        state.level = if is_careful { careful } else { Ack::Local };
+        state.is_spoiled = false;
         let keyspace = state.keyspace.0.to_string();
         clients.send_unrecorded(
             client,
@@ -236,7 +238,8 @@ impl Eventual {
     fn judge(&mut self, client: usize, id: CommandId, reply: &Reply, clients: &mut Clients<'_>) {
         let mut words = clients.findings.eventual.line(id).split(' ');
         if let (Some("SET"), Some(name), Reply::Ok) = (words.next(), words.next(), reply) {
-            let (keyspace, name) = (self.eventual_client(client).keyspace, name.to_owned());
+            let keyspace = self.eventual_client(client).keyspace;
+            let name = name.to_owned();
             clients.check_growth(client, Key { keyspace, name: name.as_bytes() }, false);
         }
         clients.findings.eventual.answered(Moment(clients.machines.now), id, reply);

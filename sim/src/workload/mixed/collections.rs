@@ -28,7 +28,8 @@ pub(super) fn use_collection(client: usize, clients: &mut Clients<'_>) {
         if chance.chance(1, 2) { (keys[0], keys[1]) } else { (keys[1], keys[0]) }
     };
     let [(list, list2), (set, set2), (hash, hash2), (sorted, sorted2)] = KEYS.map(&mut pick);
-    let (some, other) = (chance.up_to(MEMBERS), chance.up_to(MEMBERS));
+    let some = chance.up_to(MEMBERS);
+    let other = chance.up_to(MEMBERS);
     let few = chance.between(1, 3);
     let line = match chance.up_to(29) {
         0 if may_transact => return set_field_again(client, hash, some, clients),
@@ -82,7 +83,8 @@ pub(super) fn check_bounded(answer: &[u8], clients: &mut Clients<'_>) {
 
 /// Sets a field that may have a deadline, and asks for the deadline at the same moment.
 fn set_field_again(client: usize, hash: &str, field: u64, clients: &mut Clients<'_>) {
-    let (hash, field) = (hash.as_bytes(), field.to_string());
+    let hash = hash.as_bytes();
+    let field = field.to_string();
     let field = field.as_bytes();
     clients.send_untagged(client, &[b"MULTI"]);
     clients.send_untagged(client, &[b"HSET", hash, field, b"x"]);

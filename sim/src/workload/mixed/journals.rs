@@ -26,8 +26,9 @@ pub(super) fn wants_journal(clients: &mut Clients<'_>) -> bool {
 /// Appends to a journal, reads it, or changes it in a way that leaves its elements.
 pub(super) fn use_journal(client: usize, clients: &mut Clients<'_>) {
     let journal = clients.machines.chances.extras.index(JOURNALS.len());
-    let (key, number, idle) =
-        (JOURNALS[journal], clients.connections.journals.next_number(), idle(clients));
+    let key = JOURNALS[journal];
+    let number = clients.connections.journals.next_number();
+    let idle = idle(clients);
     let element = &number.to_string();
     let has_scripts = clients.options.workload.scripts > 0;
     // A user may lack the right to MULTI, and EXEC would forget a watched key.
@@ -56,7 +57,8 @@ pub(super) fn use_journal(client: usize, clients: &mut Clients<'_>) {
 }
 
 pub(crate) fn read_journal(client: usize, journal: usize, clients: &mut Clients<'_>) {
-    let (number, stale) = (clients.connections.journals.next_number(), clients.staleness(client));
+    let number = clients.connections.journals.next_number();
+    let stale = clients.staleness(client);
     clients.connections.journals.reads(Moment(clients.machines.now), client, journal, stale);
     let words = ["LRANGE", JOURNALS[journal], "0", "-1"];
     send_texts(client, &words, OnAnswer::Journal(number), clients);

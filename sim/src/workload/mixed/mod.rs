@@ -48,8 +48,8 @@ impl Workload for Mixed {
 
     /// Adds the ordinary clients. The last ones watch changes.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        let (count, watchers) =
-            (clients.options.workload.clients, clients.options.workload.watchers);
+        let count = clients.options.workload.clients;
+        let watchers = clients.options.workload.watchers;
         for number in 0..count {
             let client = clients.add_client();
             if number >= count - watchers {

@@ -98,7 +98,8 @@ pub(crate) fn send_wait(client: usize, clients: &mut Clients<'_>) {
     let replicas = chance.up_to(clients.options.factor as u64).to_string();
     let longest = [5, 50, 500][chance.up_to(2) as usize];
     let timeout = chance.between(1, longest).to_string();
-    let (replicas, timeout) = (replicas.as_bytes(), timeout.as_bytes());
+    let replicas = replicas.as_bytes();
+    let timeout = timeout.as_bytes();
     let parts: &[&[u8]] = if chance.chance(1, 4) {
         &[b"WAITAOF", b"1", replicas, timeout]
     } else {
@@ -116,7 +117,8 @@ pub(super) fn check_wait(client: usize, since: Time, answer: &[u8], clients: &mu
         },
         _ => return,
     };
-    let (at, since) = (Moment(clients.machines.now), Moment(since));
+    let at = Moment(clients.machines.now);
+    let since = Moment(since);
     if clients.checkers.waited(at, client as u32, since, count) {
         clients.counts.coverage.reach(Situation::WaitAnswered);
     }
@@ -124,11 +126,12 @@ pub(super) fn check_wait(client: usize, since: Time, answer: &[u8], clients: &mu
 
 /// Creates, changes or reads a large value.
 pub(super) fn send_large_value(client: usize, clients: &mut Clients<'_>) {
-    let (most, chance) =
-        (clients.options.workload.large_bytes, &mut clients.machines.chances.workload);
+    let most = clients.options.workload.large_bytes;
+    let chance = &mut clients.machines.chances.workload;
     let name = format!("l{}", chance.up_to(1));
     let byte = chance.up_to(most);
-    let (offset, bit) = (byte.to_string(), (8 * byte).to_string());
+    let offset = byte.to_string();
+    let bit = (8 * byte).to_string();
     let value = |part: u64| "v".repeat((most / part) as usize);
     let words: &[&str] = match chance.up_to(9) {
         0 | 1 => &["SETRANGE", &name, &offset, "x"],

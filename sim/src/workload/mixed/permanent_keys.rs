@@ -21,8 +21,10 @@ impl Mixed {
     /// Writes and counts permanent keys, without waiting in between.
     pub(super) fn use_permanent_keys(&mut self, client: usize, clients: &mut Clients<'_>) {
         let chance = &mut clients.machines.chances.lease_ends;
-        let (first, writes) = (chance.up_to(KEYS - 3), chance.chance(1, 2));
-        let (later, what) = (first + chance.between(1, 2), chance.up_to(7));
+        let first = chance.up_to(KEYS - 3);
+        let writes = chance.chance(1, 2);
+        let later = first + chance.between(1, 2);
+        let what = chance.up_to(7);
         let names: Vec<String> =
             (first..first + 3).map(|key| format!("{PERMANENT_PREFIX}{key}")).collect();
         let some = KeySet(0b111 << first);
@@ -81,7 +83,8 @@ impl Mixed {
         clients: &mut Clients<'_>,
     ) {
         let Some(purpose) = pending.purpose else { return };
-        let (sent, now) = (Moment(pending.since), Moment(clients.machines.now));
+        let sent = Moment(pending.since);
+        let now = Moment(clients.machines.now);
         let lasts = clients.ack_of(client) != Ack::Local;
         let own = &mut clients.connections[client].permanent_keys;
         let count = match (purpose, answer) {

@@ -40,7 +40,8 @@ const LOCKS: [&str; 2] = ["lock0", "lock1"];
 impl Mixed {
     /// Sends a script of this workload, or a command that concerns them.
     pub(super) fn use_scripts(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let (idle, first) = (idle(clients), KEYS[0]);
+        let idle = idle(clients);
+        let first = KEYS[0];
         let sha = sha1_smol::Sha1::from(TOGETHER).digest().to_string();
         // A user may lack the right to MULTI, and EXEC would forget a watched key.
         let may_queue = clients.connections[client].user.is_none() && !is_counting(client, clients);
@@ -73,7 +74,8 @@ impl Mixed {
     /// Tries to take a lock, or frees it with the token of its latest holder.
     fn use_lock(&mut self, client: usize, clients: &mut Clients<'_>) {
         let chance = &mut clients.machines.chances.scripts;
-        let (lock, millis) = (chance.up_to(1) as usize, [300, 5_000][chance.up_to(1) as usize]);
+        let lock = chance.up_to(1) as usize;
+        let millis = [300, 5_000][chance.up_to(1) as usize];
         if let Some(token) = self.locks.holder(lock).filter(|_| chance.chance(1, 3)) {
             self.locks.freed(token);
             let words = ["EVAL", FREE, "1", LOCKS[lock], &token.to_string()];
@@ -139,7 +141,8 @@ pub(super) fn undone(answer: &[u8], clients: &mut Clients<'_>) {
 /// A number that grows when a lock is evicted, when an entry with it is lost, and with each 100 ms
 /// by which its log has had reason to jump. The checker's margin covers shorter jumps.
 fn era(lock: usize, clients: &Clients<'_>) -> u64 {
-    let (name, losses) = (LOCKS[lock], clients.checkers.losses());
+    let name = LOCKS[lock];
+    let losses = clients.checkers.losses();
     let home = clients.machines.partitioning().partition_of(name.as_bytes());
     let jumped: u64 = clients.checkers.ttl_kept.clocks.jumps(home).map(|(_, millis)| millis).sum();
     let evicted = losses.evictions().iter().filter(|it| it.key().name == name.as_bytes()).count();

@@ -43,11 +43,12 @@ impl Mixed {
         if wants_permanent_keys(client, clients) {
             return self.use_permanent_keys(client, clients);
         }
-        let (workload, chance) =
-            (&clients.options.workload, &mut clients.machines.chances.workload);
+        let workload = &clients.options.workload;
+        let chance = &mut clients.machines.chances.workload;
         let key = chance.up_to(workload.keys - 1);
         let reading = chance.chance(workload.reads, 100);
-        let (multi, expiring) = (workload.multi, workload.expiring);
+        let multi = workload.multi;
+        let expiring = workload.expiring;
         if chance.chance(multi, 100) {
             return ask_many(client, key, reading, clients);
         }
@@ -94,7 +95,8 @@ pub(super) fn ask_one(
     let number = clients.allow_stale(client, &mut kind, number);
     let call = Call { kind, key: key.as_bytes(), argument: &value, number };
     let first = clients.invoke(client, &call);
-    let (key, digits) = (key.as_bytes(), digits.as_bytes());
+    let key = key.as_bytes();
+    let digits = digits.as_bytes();
     // A second key, which never exists, makes each DEL unique in the log.
     let never = if kind == Kind::Delete { [b"{", key, b"}", &value].concat() } else { Vec::new() };
     let parts: &[&[u8]] = match kind {

@@ -16,8 +16,8 @@ pub(super) fn send_transaction(client: usize, clients: &mut Clients<'_>) {
         // EXEC would forget the watched key.
         return;
     }
-    let (counter, what) =
-        (clients.machines.chances.extras.up_to(1), clients.machines.chances.extras.up_to(9));
+    let counter = clients.machines.chances.extras.up_to(1);
+    let what = clients.machines.chances.extras.up_to(9);
     match what {
         0..5 => watch_counter(client, format!("n{counter}"), clients),
         5..8 => write_together(client, clients),
@@ -59,7 +59,8 @@ pub(super) fn counted(client: usize, answer: &[u8], clients: &mut Clients<'_>) {
     let Some((name, number)) = name.zip(number) else {
         return clients.send_untagged(client, &[b"UNWATCH"]);
     };
-    let (key, sum) = (name.as_bytes(), number + 1);
+    let key = name.as_bytes();
+    let sum = number + 1;
     clients.send_untagged(client, &[b"MULTI"]);
     let text = sum.to_string();
     clients.send_untagged(client, &[b"SET", key, text.as_bytes()]);

@@ -16,8 +16,10 @@ use crate::workload::mixed::transactions::is_counting;
 pub(super) fn send_user_command(client: usize, clients: &mut Clients<'_>) {
     let chance = &mut clients.machines.chances.workload;
     let number = chance.up_to(2) as u8;
-    let (user, password) = (name_of(number), format!("p{}", chance.up_to(1)));
-    let (added, removed) = (format!(">{password}"), format!("<{password}"));
+    let user = name_of(number);
+    let password = format!("p{}", chance.up_to(1));
+    let added = format!(">{password}");
+    let removed = format!("<{password}");
     // Older nodes do not know these commands.
     let newer = ["-slowlog", "-xadd", "-ring|upgrade"][usize::from(number)];
     let level = clients.machines.rings.newest().level();
@@ -66,7 +68,8 @@ pub(crate) fn check_permissions(
         // be the same again.)
         return;
     }
-    let (client, user) = (client as u32, &name_of(number));
+    let client = client as u32;
+    let user = &name_of(number);
     let command = CarriedOut { client, user, writes, digest: sent_under.1 };
     clients.checkers.carried_out(Moment(clients.machines.now), &command);
 }

@@ -29,7 +29,8 @@ impl Mixed {
         let state = &mut clients.connections[client];
         state.tasks |= role::WATCHES;
         self.watches[client] = Some(Watch::default());
-        (state.in_cluster_mode, state.read_only) = (false, false);
+        state.in_cluster_mode = false;
+        state.read_only = false;
         clients.checkers.watch_changes();
     }
 
@@ -48,8 +49,8 @@ impl Mixed {
         if clients.machines.chances.extras.chance(2, 5) {
             return change_many_keys(client, clients);
         }
-        let (first, end) =
-            (clients.machines.partitioning().first().0, clients.machines.partitioning().end().0);
+        let first = clients.machines.partitioning().first().0;
+        let end = clients.machines.partitioning().end().0;
         let chance = &mut clients.machines.chances.extras;
         let partition = PartitionId(chance.between(first.into(), u64::from(end) - 1) as u32);
         let count = chance.between(1, 8) as usize;
@@ -57,7 +58,8 @@ impl Mixed {
         let after = watch.and_then(|watch| *watch.0.get(&partition)?);
         let last = clients.checkers.watched_changes().last(partition);
         let place = after.map_or("$".to_string(), |place| place.0.to_string());
-        let (name, most) = (partition.0.to_string(), count.to_string());
+        let name = partition.0.to_string();
+        let most = count.to_string();
         let parts = [b"CHANGES", name.as_bytes(), place.as_bytes(), b"COUNT", most.as_bytes()];
         clients.send_unrecorded(
             client,
@@ -74,7 +76,8 @@ impl Mixed {
         answer: &[u8],
         clients: &mut Clients<'_>,
     ) {
-        let (partition, (sent, _)) = (request.partition, clients.flight(client));
+        let partition = request.partition;
+        let (sent, _) = clients.flight(client);
         let origin =
             self.watches[client].as_ref().and_then(|it| it.1.get(&(partition, request.after?)));
         let is_forked =

@@ -63,8 +63,10 @@ impl Queues {
             return clients.send_unrecorded(client, &parts, QueueAnswer::Woken);
         }
         self.forget_lost_entries(clients);
-        let (chance, known) = (&mut clients.machines.chances.queues, &self.delivered);
-        let (count, block) = (chance.between(1, 5), [2, 50, 1_000][chance.up_to(2) as usize]);
+        let chance = &mut clients.machines.chances.queues;
+        let known = &self.delivered;
+        let count = chance.between(1, 5);
+        let block = [2, 50, 1_000][chance.up_to(2) as usize];
         let group = format!("XREADGROUP GROUP g c{client} COUNT {count}");
         let line = match (chance.up_to(11), known.pending().next_back()) {
             _ if !known.has_group() => format!("XGROUP CREATE {STREAM} g 0 MKSTREAM"),
@@ -101,7 +103,8 @@ impl Queues {
         clients: &mut Clients<'_>,
     ) {
         self.forget_lost_entries(clients);
-        let (bytes, flight) = (answer.to_vec(), clients.flight(client));
+        let bytes = answer.to_vec();
+        let flight = clients.flight(client);
         let mut line = Line::Reply { number, bytes, flight, is_void: false };
         let verdict = line.tell(&mut self.delivered, clients.checkers.losses());
         self.transcript.lines.push(line);

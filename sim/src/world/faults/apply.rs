@@ -54,7 +54,8 @@ impl World {
     }
 
     fn apply_to_node(&mut self, node: usize, fault: NodeFault) {
-        let (now, machine) = (self.machines.now, &mut self.machines.nodes[node]);
+        let now = self.machines.now;
+        let machine = &mut self.machines.nodes[node];
         match fault {
             NodeFault::Crash(span) => self.stop_for(node, Stop::Killed, span),
             NodeFault::PowerCut(span) => self.stop_for(node, Stop::PowerCut, span),

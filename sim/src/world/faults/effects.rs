@@ -156,7 +156,9 @@ impl World {
 
     /// Derives the state of all links from the current effects.
     fn apply_links(&mut self) {
-        let (mut cut, mut held, mut slow) = (Links::NONE, Links::NONE, Links::NONE);
+        let mut cut = Links::NONE;
+        let mut held = Links::NONE;
+        let mut slow = Links::NONE;
         let mut without_datagrams = Links::NONE;
         for active in &self.effects.active {
             match active.effect {
@@ -167,8 +169,9 @@ impl World {
                 _ => {}
             }
         }
-        (self.machines.network.cut, self.machines.network.held, self.machines.network.slow) =
-            (cut, held, slow);
+        self.machines.network.cut = cut;
+        self.machines.network.held = held;
+        self.machines.network.slow = slow;
         self.machines.network.without_datagrams = without_datagrams;
     }
 

@@ -25,7 +25,8 @@ pub(super) fn change_engines(world: &mut World, engines: u8, pause: Time) {
     }
     tell!(world, Party::Cluster, Kind::Harm, "the number of engines is now {engines}");
     Rare::EnginesChanged.count();
-    (world.options.engines, world.effects.copied) = (engines, None);
+    world.options.engines = engines;
+    world.effects.copied = None;
     for (number, client) in world.connections.clients.iter_mut().enumerate() {
         client.thread = number % usize::from(engines);
     }

@@ -52,7 +52,8 @@ pub(in crate::world) fn leave_links_broken(world: &mut World) {
                 _ => continue,
             };
             world.machines.network.cut.add(links);
-            let (one, other) = (one + 1, other + 1);
+            let one = one + 1;
+            let other = other + 1;
             let what = format_args!("the link between n{one} and n{other} stays broken");
             world.trace.tell(world.machines.now, Party::Cluster, Kind::Harm, what);
         }

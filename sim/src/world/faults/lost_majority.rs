@@ -66,7 +66,8 @@ fn has_last_copy(world: &World, node: usize, lost: &[usize]) -> bool {
 }
 
 fn write_while_nodes_drop_out(world: &mut World, chance: &mut Chance) {
-    let (nodes, client) = (world.machines.nodes.len(), world.named_client("last writer"));
+    let nodes = world.machines.nodes.len();
+    let client = world.named_client("last writer");
     world.connections[client].read_only = false;
     let at = chance.index(nodes);
     for number in 0..LAST_WRITES {

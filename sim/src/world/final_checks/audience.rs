@@ -33,7 +33,9 @@ pub(in crate::world) fn check_audience(world: &mut World) {
 /// Describes two counts that differ, after a pause for the next attempt.
 fn difference(world: &mut World, channel: &str) -> Option<String> {
     // Subscribers ignore this message. The key leads to another partition than the channel's.
-    let (name, message, key) = (channel.as_bytes(), TAG.as_bytes(), format!("beside {channel}"));
+    let name = channel.as_bytes();
+    let message = TAG.as_bytes();
+    let key = format!("beside {channel}");
     let inside = count(world, &[b"EVAL", SCRIPT, b"1", key.as_bytes(), name, message])?;
     let outside = count(world, &[b"PUBLISH", name, message])?;
     (inside != outside).then(|| {

@@ -96,7 +96,8 @@ pub(super) fn check_order_of_waiters(world: &mut World) {
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
     let start = Start { term, lives: lives(world) };
     world.workloads.queues.waiter_first = WaiterFirst::default();
-    let (mut clients, mut in_time) = (Vec::new(), world.violation().is_none());
+    let mut clients = Vec::new();
+    let mut in_time = world.violation().is_none();
     for waiter in QUEUE.waiters.chunks(1) {
         clients.push((start_with(world, waiter), waiter));
         let all_wait = Some((term, before + clients.len()));

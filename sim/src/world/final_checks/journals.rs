@@ -11,8 +11,8 @@ pub(in crate::world) fn check_journals(world: &mut World) {
     if world.options.workload.journals == 0 || world.violation().is_some() {
         return;
     }
-    let (client, node) =
-        (clients!(world).add_client(), world.machines.core().next().expect("a core is left"));
+    let client = clients!(world).add_client();
+    let node = world.machines.core().next().expect("a core is left");
     world.connections.start_listening(client);
     if world.connect(client, node) {
         (0..JOURNALS.len()).for_each(|journal| read_journal(client, journal, &mut clients!(world)));

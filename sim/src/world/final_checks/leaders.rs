@@ -40,7 +40,8 @@ fn mistake(machines: &Machines, is_large: bool) -> Option<String> {
                 };
                 let named = engine.leader_of(id);
                 if !named.is_some_and(|named| leads(named, id) || is_presumed(named)) {
-                    let (node, id) = (node.0, id.0);
+                    let node = node.0;
+                    let id = id.0;
                     return Some(format!("node {node} takes {named:?} for the leader of p{id}"));
                 }
             }

@@ -19,7 +19,8 @@ pub(in crate::world) fn check_locks(world: &mut World) {
     world.connections.start_listening(client);
     for family in 0..families {
         if !(0..ATTEMPTS).any(|attempt| use_all(world, (client, family), attempt > 0).is_some()) {
-            let (first, last) = (name(family, 0), name(family, KEYS - 1));
+            let first = name(family, 0);
+            let last = name(family, KEYS - 1);
             let what = format!("a settled cluster refuses keys; they are among {first} to {last}");
             return world.report_violation(LIVENESS, what);
         }

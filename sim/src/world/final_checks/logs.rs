@@ -34,7 +34,8 @@ fn untruncated_log(world: &World) -> Option<String> {
             let Some(engine) = &thread.engine else { continue };
             for view in engine.partitions().filter_map(|partition| engine.view(partition)) {
                 if view.log_bytes > limits.log_bytes as u64 {
-                    let (partition, bytes) = (view.partition.0, view.log_bytes);
+                    let partition = view.partition.0;
+                    let bytes = view.log_bytes;
                     let name = node + 1;
                     return Some(format!(
                         "node {name} keeps {bytes} bytes of partition {partition}"
@@ -50,7 +51,8 @@ fn untruncated_log(world: &World) -> Option<String> {
             let log = (2 * limits.wal_bytes.max(snapshots)).max(cheap as u64);
             let most = log + 2 * (limits.segment_bytes + CHECKPOINTS);
             if engine.log_bytes() > most {
-                let (name, bytes) = (node + 1, engine.log_bytes());
+                let name = node + 1;
+                let bytes = engine.log_bytes();
                 return Some(format!(
                     "node {name} has a log of {bytes} bytes on disk; the limit is {most}"
                 ));

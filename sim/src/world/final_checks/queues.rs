@@ -28,7 +28,8 @@ fn wake_workers(world: &mut World, pusher: usize, node: usize) {
         return;
     }
     let renames = world.machines.chances.queues.chance(1, 2);
-    let (list, last) = (if renames { OTHER } else { LAST }.as_bytes(), LAST.as_bytes());
+    let list = if renames { OTHER } else { LAST }.as_bytes();
+    let last = LAST.as_bytes();
     let mut parts: Vec<&[u8]> = vec![b"RPUSH", list];
     parts.extend(waiting.iter().map(|_| b"x".as_slice()));
     insist(world, pusher, |world| {
@@ -77,7 +78,8 @@ pub(in crate::world) fn check_queues(world: &mut World) {
     }
     world.workloads.queues.popped.count_excuses(&elements_left(world));
     let core: Vec<usize> = world.machines.core().collect();
-    let (waits, pushes) = (core[0], core[core.len() - 1]);
+    let waits = core[0];
+    let pushes = core[core.len() - 1];
     // A large write that was lost before the heal is repeated late, though its client is gone.
     let thread = world.machines.engine_of(partition);
     world.run_while(world.machines.now + world.options.phases.settle, |world| {

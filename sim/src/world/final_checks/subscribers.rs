@@ -34,7 +34,8 @@ pub(in crate::world) fn check_subscribers(world: &mut World) {
 
 /// The keyspace notifications that connected clients lack.
 fn gaps(world: &World) -> Vec<(usize, Gap)> {
-    let (at, observed) = (Moment(world.machines.now), &world.connections.observed);
+    let at = Moment(world.machines.now);
+    let observed = &world.connections.observed;
     let all = observed.subscriptions.iter();
     all.flat_map(|(client, it)| it.gaps(at, &observed.timelines).map(|gap| (*client, gap)))
         .collect()

@@ -69,7 +69,8 @@ fn await_truth(world: &mut World) {
 
 fn probe(world: &mut World) {
     let World { machines, options, probes, .. } = &*world;
-    let (now, starts) = (machines.now, machines.nodes.iter().map(|node| node.boot).sum());
+    let now = machines.now;
+    let starts = machines.nodes.iter().map(|node| node.boot).sum();
     let dated = |mistake: Mistake| {
         let known =
             probes.mistakes.iter().find(|(it, _)| *it == mistake && probes.starts == starts);

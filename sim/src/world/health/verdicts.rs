@@ -58,8 +58,8 @@ pub(super) fn mistakes(
     machines: &Machines,
     options: &Options,
 ) -> Option<Vec<Mistake>> {
-    let (side, gossip) =
-        (machines.side(node, since)?, machines.nodes[node].gossip.machine.as_ref()?);
+    let side = machines.side(node, since)?;
+    let gossip = machines.nodes[node].gossip.machine.as_ref()?;
     let outlook =
         Outlook::new(id_of(node), side.ring, gossip.members().map(|it| (it.node, it.liveness)));
     let vitals: Vec<_> = machines.engines_at(node).map(Engine::vitals).collect();
@@ -79,9 +79,12 @@ pub(super) fn mistakes(
 impl Comparison<'_> {
     fn compare(&mut self, options: &Options) {
         let ring = self.side.ring;
-        let (mut serves_all, mut serves_none, mut keeps_all) = (true, true, true);
+        let mut serves_all = true;
+        let mut serves_none = true;
+        let mut keeps_all = true;
         for id in ring.partitioning().each_partition() {
-            let (serves, lacks) = (self.side.serves(id), self.side.lacks_majority(id));
+            let serves = self.side.serves(id);
+            let lacks = self.side.lacks_majority(id);
             let keeps = ring.keeps(id_of(self.node), id);
             if serves && self.health.without_leader.contains(&id) {
                 self.note(Claim::Leaderless(id), !keeps);
@@ -92,7 +95,8 @@ impl Comparison<'_> {
                 self.compare_progress(id, lacks);
             }
             self.compare_replication(id);
-            (serves_all, serves_none) = (serves_all && serves, serves_none && lacks);
+            serves_all = serves_all && serves;
+            serves_none = serves_none && lacks;
             keeps_all &= keeps;
         }
         let is_large = options.nodes > options.limits.mesh_nodes;
@@ -134,7 +138,8 @@ impl Comparison<'_> {
     }
 
     fn compare_replication(&mut self, id: PartitionId) {
-        let (ring, is_listed) = (self.side.ring, self.under_replicated.contains(&id));
+        let ring = self.side.ring;
+        let is_listed = self.under_replicated.contains(&id);
         if !is_listed && !ring.row(id).voters().iter().all(|it| self.side.has(*it)) {
             self.note(Claim::Replicated(id), true);
         } else if is_listed && self.side.has_all_nodes() && !ring.is_fixed() && ring.is_settled() {

@@ -49,7 +49,8 @@ pub(crate) fn hot_keys(arguments: &Across) -> Result<(), Failure> {
             pipe().del(key).rpush(key, vec![0; arguments.clients]).exec(&mut connection)?;
         }
         let request = |connection: &mut Connection, count: usize| {
-            let (from, to) = (&keys[count % 2], &keys[1 - count % 2]);
+            let from = &keys[count % 2];
+            let to = &keys[1 - count % 2];
             match name {
                 "MULTI" => pipe().atomic().incr(from, 1).incr(to, 1).exec(connection),
                 _ => cmd(name).arg(from).arg(to).arg(&["LEFT", "RIGHT"]).exec(connection),
@@ -60,7 +61,8 @@ pub(crate) fn hot_keys(arguments: &Across) -> Result<(), Failure> {
             let others = scope.spawn(|| arguments.load(cluster, 1, &other));
             (arguments.load(cluster, arguments.clients, &request), others.join())
         });
-        let (count, p99) = (hot?.len(), p99_ms(others.expect("no client panics")?));
+        let count = hot?.len();
+        let p99 = p99_ms(others.expect("no client panics")?);
         if name == "MULTI" && connection.mget::<_, Vec<usize>>(&keys)? != [count; 2] {
             return Err(format!("the counters differ from the {count} transactions").into());
         }
@@ -71,7 +73,8 @@ pub(crate) fn hot_keys(arguments: &Across) -> Result<(), Failure> {
         results.push((rate, p99));
     }
     drop(table);
-    let (rate, p99) = (results[1].0 / results[0].0, results[1].1 / results[0].1);
+    let rate = results[1].0 / results[0].0;
+    let p99 = results[1].1 / results[0].1;
     println!(
         "MULTI across partitions: {rate:.2} times the rate; goal {}",
         goal(0.25, rate >= 0.25)
@@ -111,14 +114,14 @@ pub(crate) fn many_partitions(arguments: &Across) -> Result<(), Failure> {
             let count = arguments.load(cluster, arguments.clients, &request)?.len();
             *rate = count as u64 / arguments.seconds;
         }
-        let ([one, many], got) =
-            (rates.map(|it| it.to_string()), rates[1] as f64 / rates[0] as f64);
+        let [one, many] = rates.map(|it| it.to_string());
+        let got = rates[1] as f64 / rates[0] as f64;
         table.row(&[name, &one, &many, &format!("{got:.2}"), &goal(share, got >= share)]);
         table.step();
     }
     drop(table);
-    let (one, many) =
-        (cost_of_job(arguments, &clusters[0])?, cost_of_job(arguments, &clusters[1])?);
+    let one = cost_of_job(arguments, &clusters[0])?;
+    let many = cost_of_job(arguments, &clusters[1])?;
     let table = Table::new(&["CPU time of a job, us", "1 partition", "      16", "ratio"], 0);
     let [one, many, ratio] = [one, many, many / one].map(|it| format!("{it:.2}"));
     table.row(&[format!("pipelines of {BULK}"), one, many, ratio]);
@@ -197,7 +200,8 @@ impl Across {
     ) -> RedisResult<Vec<Duration>> {
         let end = Instant::now() + Duration::from_secs(self.seconds);
         let run = |client: usize| {
-            let (mut connection, mut times) = (connect(&cluster.url(client % NODES))?, Vec::new());
+            let mut connection = connect(&cluster.url(client % NODES))?;
+            let mut times = Vec::new();
             while times.is_empty() || Instant::now() < end {
                 let sent = Instant::now();
                 request(&mut connection, times.len())?;

@@ -67,7 +67,8 @@ pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     let node = (lead + 1) % NODES;
     let mut ours = open(&cluster.url(node))?;
     let mut theirs = open(&format!("redis://{}/", redis.address()))?;
-    let (mut longest, mut longest_turn) = (Duration::ZERO, Duration::ZERO);
+    let mut longest = Duration::ZERO;
+    let mut longest_turn = Duration::ZERO;
     let mut logs = [0; NODES];
     let mut report = |what: &str, cluster: &Cluster, own: Step, redis: Option<Step>| {
         let turns = logs.iter_mut().enumerate().map(|(at, read)| turn(&cluster.log(at), read));
@@ -191,12 +192,14 @@ impl Pings {
 
     /// Measures the longest PING during a step.
     fn during(&self, step: impl FnOnce() -> Result<(), Failure>) -> Result<Step, Failure> {
-        let (done, longest) = (AtomicBool::new(false), AtomicU64::new(0));
+        let done = AtomicBool::new(false);
+        let longest = AtomicU64::new(0);
         let connect = |address: &SocketAddr| open(&format!("redis://{address}/"));
         let connections: Vec<_> = self.addresses.iter().map(connect).collect::<Result<_, _>>()?;
         std::thread::scope(|scope| {
             for mut connection in connections {
-                let (done, longest) = (&done, &longest);
+                let done = &done;
+                let longest = &longest;
                 scope.spawn(move || {
                     while !done.load(Ordering::Acquire) {
                         let begun = Instant::now();

@@ -133,7 +133,8 @@ pub(crate) fn costs_of(
     arguments: &[&str],
 ) -> Result<Vec<f64>, Failure> {
     let loads = services.iter().map(|service| Load::start(service, requests, arguments));
-    let (mut loads, mut next) = (loads.collect::<Result<Vec<_>, _>>()?, round);
+    let mut loads = loads.collect::<Result<Vec<_>, _>>()?;
+    let mut next = round;
     while loads.iter().any(|load| !load.has_ended) {
         loads[next % services.len()].run_a_slice()?;
         next += 1;

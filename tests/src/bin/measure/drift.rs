@@ -63,10 +63,12 @@ impl Drift {
 
     #[expect(clippy::cast_sign_loss, reason = "sizes are positive")]
     fn play(&self, cluster: &Cluster, is_store: bool) -> Result<String, Failure> {
-        let (begun, mut client) = (Instant::now(), Client::new(connect(&cluster.url(0))?));
+        let begun = Instant::now();
+        let mut client = Client::new(connect(&cluster.url(0))?);
         let mut slowest = Duration::ZERO;
         while begun.elapsed().as_secs() < self.seconds {
-            let (at, phase) = (Instant::now(), SWEEPS * begun.elapsed().as_secs_f64());
+            let at = Instant::now();
+            let phase = SWEEPS * begun.elapsed().as_secs_f64();
             let height = 1.0 - (phase / self.seconds as f64 % 2.0 - 1.0).abs();
             let info = Info::ask(&cluster.url(0))?;
             // A cache makes its own room, so there the client only forgets keys.
@@ -141,12 +143,13 @@ impl Client {
     /// Writes values of about this size. A third of them replace others.
     fn write(&mut self, size: usize) -> Result<(), Failure> {
         let Self { server, chance, lasting, passing, writes } = self;
-        let (mut pipeline, value) = (redis::pipe(), vec![b'v'; size]);
+        let mut pipeline = redis::pipe();
+        let value = vec![b'v'; size];
         for _ in 0..BATCH_WRITES.min(BATCH_BYTES / size) {
             *writes += 1;
             let replaced = chance.chance(1, 3).then(|| passing.take(chance)).flatten();
-            let (number, len) =
-                (replaced.map_or(*writes, |it| it.number), size - below(chance, size / 8));
+            let number = replaced.map_or(*writes, |it| it.number);
+            let len = size - below(chance, size / 8);
             pipeline.set(number, &value[..len]);
             let pool = if chance.chance(1, 12) { &mut *lasting } else { &mut *passing };
             pool.add(Stored { number, len });

@@ -73,7 +73,8 @@ const SMALL: usize = 5;
 
 pub(crate) fn run(arguments: &DumpRestore) -> Result<(), Failure> {
     println!("beside {}", version_of("redis-server")?);
-    let (server, cluster) = (RedisServer::start()?, Cluster::start(1, &["--fsync", "never"]));
+    let server = RedisServer::start()?;
+    let cluster = Cluster::start(1, &["--fsync", "never"]);
     let mut redis = connect(&format!("redis://{}/", server.address()))?;
     let mut own = until("the node serves", || connect(&cluster.url(0)).ok());
     // By default, Redis believes the packed parts of a payload.
@@ -145,7 +146,8 @@ fn words(count: usize) -> Vec<String> {
 fn without_internals(answer: Value) -> Value {
     const INTERNAL: [&str; 5] = ["radix-tree-", "idmp-", "pids-", "iids-", "nacked-"];
     let Value::Array(values) = answer else { return answer };
-    let (mut values, mut kept) = (values.into_iter(), Vec::new());
+    let mut values = values.into_iter();
+    let mut kept = Vec::new();
     while let Some(value) = values.next() {
         match &value {
             Value::BulkString(name)

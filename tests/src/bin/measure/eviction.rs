@@ -128,7 +128,10 @@ impl Client {
     /// Asks each server for the same keys, until it has written its share.
     fn play(&self, server: &mut Connection) -> Result<Outcome, Failure> {
         let mut chance = Chance::new(Seed::from_number(1), 0);
-        let (mut written, mut batches, mut hits, mut keys) = (0, 0, 0, 0);
+        let mut written = 0;
+        let mut batches = 0;
+        let mut hits = 0;
+        let mut keys = 0;
         while written < self.sums.len() {
             let asked: Vec<_> = (0..BATCH).map(|_| self.draw(&mut chance)).collect();
             let mut reads = redis::pipe();
@@ -142,7 +145,8 @@ impl Client {
             written += missed.len();
             if 2 * written > self.sums.len() {
                 keys += cmd("DBSIZE").query::<u64>(server)?;
-                (batches, hits) = (batches + 1, hits + BATCH - missed.len());
+                batches += 1;
+                hits = hits + BATCH - missed.len();
             }
         }
         let percent = 100.0 * hits as f64 / (batches * BATCH) as f64;
@@ -150,7 +154,8 @@ impl Client {
     }
 
     fn fill(&self, server: &mut Connection, keys: u64) -> Result<(), Failure> {
-        let (keys, mut firsts) = (keys as usize, (0..keys as usize).step_by(BATCH));
+        let keys = keys as usize;
+        let mut firsts = (0..keys).step_by(BATCH);
         firsts.try_for_each(|first| self.write(server, first..keys.min(first + BATCH)))
     }
 

@@ -195,9 +195,11 @@ impl Sides<'_> {
     fn load(&self, keys: std::ops::Range<usize>) -> Result<(Follower, u64), Failure> {
         ask(&mut connect(&self.url())?, keys.clone(), making)?;
         self.clear();
-        let (mut follower, begun) = (Follower(self.tool("follow").spawn()?), Instant::now());
+        let mut follower = Follower(self.tool("follow").spawn()?);
+        let begun = Instant::now();
         self.catch_up(&mut follower)?;
-        let (peak, seconds) = (peak_bytes(follower.0.id()), begun.elapsed().as_secs_f64());
+        let peak = peak_bytes(follower.0.id());
+        let seconds = begun.elapsed().as_secs_f64();
         println!(
             "{} keys are copied in {seconds:.1} s, with {} KB of memory",
             keys.end,
@@ -223,7 +225,8 @@ impl Sides<'_> {
     /// Causes each failure under load. Returns the number of series.
     fn disturb(&mut self, follower: &mut Follower, arguments: &Follow) -> Result<u64, Failure> {
         let writes = Writes::new(self.source.address(), arguments.partitions > 1)?;
-        let (stops, mut connection) = (AtomicBool::new(false), connect(&self.url())?);
+        let stops = AtomicBool::new(false);
+        let mut connection = connect(&self.url())?;
         // The end of a child process can interrupt a read that has a timeout.
         connection.set_read_timeout(None)?;
         let wait = || pause(Duration::from_secs(arguments.seconds));
@@ -262,7 +265,8 @@ impl Sides<'_> {
 
 /// Sends one series. Many of its commands fail on purpose.
 fn write(writes: &Writes, seed: u64, connection: &mut Connection) -> redis::RedisResult<()> {
-    let (mut bytes, series) = (Vec::new(), writes.series(seed));
+    let mut bytes = Vec::new();
+    let series = writes.series(seed);
     for words in &series {
         driftless::answer::put_command(&mut bytes, words);
     }

@@ -66,7 +66,8 @@ pub(crate) fn run(arguments: &Hollow) -> Result<(), Failure> {
 }
 
 async fn serve(door: Door, stream: TcpStream, router: Router) {
-    let (stream, service) = (TokioIo::new(stream), TowerToHyperService::new(router));
+    let stream = TokioIo::new(stream);
+    let service = TowerToHyperService::new(router);
     // A client closes its connection when the measurement ends.
     match door {
         Door::Http => drop(http1::Builder::new().serve_connection(stream, service).await),

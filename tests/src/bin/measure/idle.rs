@@ -56,8 +56,8 @@ struct Reading {
 
 pub(crate) fn run(arguments: &Idle) -> Result<(), Failure> {
     allow_files(arguments.connections + OTHER_FILES)?;
-    let (partitions, most) =
-        (arguments.partitions.to_string(), (arguments.connections + OTHER_FILES).to_string());
+    let partitions = arguments.partitions.to_string();
+    let most = (arguments.connections + OTHER_FILES).to_string();
     let cluster = Cluster::start(NODES, &["--partitions", &partitions, "--max-clients", &most]);
     println!(
         "{NODES} nodes, {partitions} partitions on each, {} idle connections to each, {} s",
@@ -245,7 +245,8 @@ pub(crate) fn hold(arguments: &Hold) -> Result<(), Failure> {
         }
         held.push(stream);
     }
-    let (mut input, mut output) = (stdin(), stdout());
+    let mut input = stdin();
+    let mut output = stdout();
     output.write_all(HELD.as_bytes())?;
     output.flush()?;
     if input.read(&mut [0])? == 0 {

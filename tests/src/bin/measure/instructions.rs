@@ -88,7 +88,8 @@ impl Instructions {
             let fill = Load { name: "set", ..load }.command(&mut client)?;
             send(&mut client, &fill, REQUESTS, chance)?;
         }
-        let (command, requests) = (load.command(&mut client)?, REQUESTS / load.weight());
+        let command = load.command(&mut client)?;
+        let requests = REQUESTS / load.weight();
         let control = |flag: &str| {
             Command::new("callgrind_control").args([flag, &node.process(0).to_string()]).output()
         };

@@ -38,7 +38,8 @@ pub(crate) fn run(KeyRange { keys, partitions, program }: &KeyRange) -> Result<(
         let flags: Vec<_> = flags.split(' ').chain(more.split_whitespace()).collect();
         for &count in keys {
             let node = Cluster::start_program(program.path(), 1, &flags);
-            let (mut reader, mut pinger) = (connect(&node.url(0))?, connect(&node.url(0))?);
+            let mut reader = connect(&node.url(0))?;
+            let mut pinger = connect(&node.url(0))?;
             fill(&mut reader, count)?;
             for limit in LIMITS {
                 let (page, ping) = thread::scope(|scope| {

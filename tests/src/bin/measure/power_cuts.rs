@@ -181,7 +181,8 @@ impl Load {
             // The power cut may come before the first write, but not before the connection.
             let url = cluster.url(writer % cluster.len());
             let connection = until("the node takes connections", || connect(&url).ok());
-            let (name, done) = (key.clone(), done.clone());
+            let name = key.clone();
+            let done = done.clone();
             let divisor = if number.is_multiple_of(2) { 100 } else { 1 };
             let padding = " ".repeat(arguments.value_bytes / divisor);
             (key, std::thread::spawn(move || write(connection, &name, &padding, &done)))

@@ -50,7 +50,8 @@ pub(crate) fn run(arguments: &RdbFiles) -> Result<(), Failure> {
             .ok()
             .and_then(|mut it| command("FLUSHALL").exec(&mut it).ok().map(|()| it))
     });
-    let (file, port) = (cluster.log_path(0).with_file_name("dump.rdb"), cluster.address(0).port());
+    let file = cluster.log_path(0).with_file_name("dump.rdb");
+    let port = cluster.address(0).port();
     let source = RedisServer::start_with(&file)?;
     let mut redis = connect(&format!("redis://{}/", source.address()))?;
     let mut peaks = Vec::new();
@@ -58,7 +59,8 @@ pub(crate) fn run(arguments: &RdbFiles) -> Result<(), Failure> {
         command("FLUSHALL").exec(&mut redis)?;
         ask(&mut redis, 0..keys, making)?;
         command("SAVE").exec(&mut redis)?;
-        let (bytes, peak) = (fs::metadata(&file)?.len(), client(port, "--load", &file)?);
+        let bytes = fs::metadata(&file)?.len();
+        let peak = client(port, "--load", &file)?;
         println!("{keys} keys in {bytes} bytes are loaded with {} KB of memory", peak >> 10);
         peaks.push(peak);
     }

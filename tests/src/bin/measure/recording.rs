@@ -43,7 +43,8 @@ fn measure(arguments: &Recording, plain: &Cluster, folder: &Path) -> Result<(), 
     let servers = [Server::node(plain, 0), Server::node(&recorded, 0)];
     for (command, pipeline) in LOADS {
         let requests = arguments.requests / if pipeline == 1 { 5 } else { 1 };
-        let (pipeline, mut costs) = (pipeline.to_string(), Costs::default());
+        let pipeline = pipeline.to_string();
+        let mut costs = Costs::default();
         let options = ["-d", "64", "-r", "100000", "-t", command, "-P", &pipeline];
         for _ in 0..arguments.rounds.max(1) {
             costs.measure(servers, requests, &options)?;

@@ -62,14 +62,16 @@ pub(crate) fn run(arguments: &S3) -> Result<(), Failure> {
 
 /// Saves keys of this size, and loads them into a new cluster. Returns the peak memory of both.
 fn round_trip(server: &Seaweed, source: &Cluster, megabytes: u64) -> Result<[u64; 2], Failure> {
-    let (keys, mut writer) = (megabytes * 1_000_000 / VALUE_BYTES, serving(source));
+    let keys = megabytes * 1_000_000 / VALUE_BYTES;
+    let mut writer = serving(source);
     let batches = || (0..keys / BATCH).map(|batch| batch * BATCH..(batch + 1) * BATCH);
     for batch in batches() {
         writer.mset::<_, _, ()>(&batch.map(|key| (key, value(key))).collect::<Vec<_>>())?;
     }
-    let (address, target) =
-        (format!("s3://{BUCKET}/{megabytes} MB.resp"), Cluster::start(1, &NODE[..2]));
-    let (mut reader, mut peaks) = (serving(&target), [0; 2]);
+    let address = format!("s3://{BUCKET}/{megabytes} MB.resp");
+    let target = Cluster::start(1, &NODE[..2]);
+    let mut reader = serving(&target);
+    let mut peaks = [0; 2];
     for (peak, (cluster, flag)) in peaks.iter_mut().zip([(source, "--save"), (&target, "--load")]) {
         let begun = Instant::now();
         *peak = finish(&mut client(server, cluster, [flag, &address]))??;
@@ -89,7 +91,8 @@ fn round_trip(server: &Seaweed, source: &Cluster, megabytes: u64) -> Result<[u64
 }
 
 fn bad_requests(server: &Seaweed, source: &Cluster) -> Result<(), Failure> {
-    let (good, missing) = (format!("s3://{BUCKET}/refused"), "s3://missing/refused");
+    let good = format!("s3://{BUCKET}/refused");
+    let missing = "s3://missing/refused";
     for (flag, address, variable, says) in [
         ("--save", &*good, Some("AWS_ACCESS_KEY_ID"), "InvalidAccessKeyId"),
         ("--save", &good, Some("AWS_SECRET_ACCESS_KEY"), "SignatureDoesNotMatch"),
@@ -120,7 +123,8 @@ fn scheduled(server: &mut Seaweed, source: &Cluster) -> Result<(), Failure> {
         return Err(format!("failed backups made {:?} of {before:?}", server.objects()?).into());
     }
     save()?;
-    let (after, uploads) = (server.objects()?, server.uploads()?);
+    let after = server.objects()?;
+    let uploads = server.uploads()?;
     if after.len() != before.len() || after == before || uploads != ["cut"] {
         return Err(format!("the next backup leaves {after:?}, and unfinished {uploads:?}").into());
     }
@@ -161,7 +165,8 @@ fn client(server: &Seaweed, cluster: &Cluster, words: [&str; 2]) -> Command {
 
 /// Runs the client. Returns its peak memory in bytes, or its errors.
 fn finish(client: &mut Command) -> Result<Result<u64, String>, Failure> {
-    let (mut child, mut peak) = (client.spawn()?, 0);
+    let mut child = client.spawn()?;
+    let mut peak = 0;
     while child.try_wait()?.is_none() {
         peak = memory_of(child.id()).map_or(peak, |memory| memory.peak);
         thread::park_timeout(Duration::from_millis(10));

@@ -29,10 +29,12 @@ pub(crate) fn run(arguments: &Traces) -> Result<(), Failure> {
         Some(program) => program.clone(),
         None => upgrade::build(SIMULATOR, &arguments.commit, true)?,
     };
-    let (ours, scenarios) = (cargo::build(SIMULATOR), scenarios(&arguments.only)?);
+    let ours = cargo::build(SIMULATOR);
+    let scenarios = scenarios(&arguments.only)?;
     let mut different = 0;
     for scenario in &scenarios {
-        let (before, after) = (replay(&theirs, scenario)?, replay(&ours, scenario)?);
+        let before = replay(&theirs, scenario)?;
+        let after = replay(&ours, scenario)?;
         if let Some(difference) = first_difference(&before, &after) {
             println!("{} {difference}", scenario.display());
             different += 1;

@@ -55,10 +55,11 @@ impl Undo {
         for partitions in self.partitions.iter().map(u32::to_string) {
             let flags = ["--partitions", &partitions];
             let cluster = Cluster::start_program(self.program.path(), NODES, &flags);
-            let (mut client, filled) =
-                (client(&cluster, 0), self.megabytes * 1_000_000 / VALUE_BYTES);
+            let mut client = client(&cluster, 0);
+            let filled = self.megabytes * 1_000_000 / VALUE_BYTES;
             batches(filled).for_each(|numbers| set(&cluster, &mut client, FILLER, numbers));
-            let (cluster, stop) = (&cluster, &AtomicBool::new(false));
+            let cluster = &cluster;
+            let stop = &AtomicBool::new(false);
             let (took, mut counts) = thread::scope(|scope| {
                 let writers: [_; WRITERS] =
                     std::array::from_fn(|writer| scope.spawn(move || write(cluster, writer, stop)));
@@ -66,7 +67,8 @@ impl Undo {
                 (took, writers.map(|it| it.join().expect("the cluster takes writes")).to_vec())
             });
             counts.push(filled);
-            let (took, missing) = (format!("{:.1?}", took?), count_missing(&mut client, &counts)?);
+            let took = format!("{:.1?}", took?);
+            let missing = count_missing(&mut client, &counts)?;
             let keys: usize = counts.iter().sum();
             table.row(&[&partitions, &keys.to_string(), &missing.to_string(), &took]);
             table.step();
@@ -81,7 +83,8 @@ impl Undo {
         pause(Duration::from_secs(1));
         cmd("FLUSHALL").exec(&mut client(cluster, 1))?;
         pause(Duration::from_secs(self.wait));
-        let (begun, port) = (Instant::now(), cluster.address(0).port().to_string());
+        let begun = Instant::now();
+        let port = cluster.address(0).port().to_string();
         let words = ["restore", "--last-flush", "--yes", "-p", &port];
         let output = Command::new(self.program.path()).args(words).output()?;
         if !output.status.success() {
@@ -93,7 +96,8 @@ impl Undo {
 
 /// Creates one key after the other. Returns their number.
 fn write(cluster: &Cluster, writer: usize, stop: &AtomicBool) -> usize {
-    let (mut client, mut count) = (client(cluster, writer), 0);
+    let mut client = client(cluster, writer);
+    let mut count = 0;
     while !stop.load(Ordering::Relaxed) {
         set(cluster, &mut client, writer, count..count + 1);
         count += 1;

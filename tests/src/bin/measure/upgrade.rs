@@ -63,7 +63,8 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
     let mut kept = Vec::new();
     for at in 0..NODES {
         let [staying, leaving] = replace(&mut cluster, at, new, arguments.writers)?;
-        let (errors, wait) = (staying.errors(), staying.longest_gap());
+        let errors = staying.errors();
+        let wait = staying.longest_gap();
         let acknowledged = staying.acknowledged() + leaving.acknowledged();
         kept.extend([staying, leaving]);
         let wrong = wrong_keys(&cluster, &kept);

@@ -90,8 +90,10 @@ fn the_level_warning_logs_warnings() {
 
 #[test]
 fn values_arrive_as_they_were_written() {
-    let (cluster, folder) = (Cluster::start(1, &[]), Folder::new("values"));
-    let (http, lines) = (cluster.http_address(0), cluster.lines_address(0));
+    let cluster = Cluster::start(1, &[]);
+    let folder = Folder::new("values");
+    let http = cluster.http_address(0);
+    let lines = cluster.lines_address(0);
     let post = |path, body: &[u8]| {
         request(http, "POST", path, &[("content-type", "application/json")], body).json()
     };

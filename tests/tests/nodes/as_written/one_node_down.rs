@@ -161,7 +161,8 @@ fn walk(
     if !victims.is_empty() {
         await_verdict(&mut nodes, http);
     }
-    let (address, mut replies) = (nodes.at(port), Vec::new());
+    let address = nodes.at(port);
+    let mut replies = Vec::new();
     // In three recipes, these keyspaces are of different kinds.
     for keyspace in [0, 1] {
         for conversation in conversations(share) {
@@ -212,7 +213,8 @@ fn among_keys(mut command: Command) -> Vec<Command> {
             .filter(|word| word.starts_with(b"0.0"))
             .for_each(|word| *word = "9".into());
     }
-    let (mut before, mut after) = (Vec::new(), Vec::new());
+    let mut before = Vec::new();
+    let mut after = Vec::new();
     for word in &command {
         let [b'{', _, b'}', letter, b'0'..=b'9'] = word[..] else { continue };
         let key = String::from_utf8_lossy(word);

@@ -113,7 +113,8 @@ impl Nodes {
         wanted: impl Fn(&Value) -> bool,
     ) -> Value {
         let words: Vec<_> = request.splitn(3, ' ').chain([""]).collect();
-        let (address, json) = (self.at(port), [("content-type", "application/json")]);
+        let address = self.at(port);
+        let json = [("content-type", "application/json")];
         until(request, || {
             let answer =
                 Kept::connect(address).ok()?.ask(words[0], words[1], &json, words[2].as_bytes());
@@ -221,7 +222,8 @@ fn one_command_starts_a_primary_with_two_secondaries() {
             run(&mut self.0.command("cluster --action stop"), b"");
         }
     }
-    let (started, port) = (Started(Folder::new("action")), ports_in_a_row(3));
+    let started = Started(Folder::new("action"));
+    let port = ports_in_a_row(3);
     let act = |words: &str| run(&mut started.0.command(&format!("cluster --action {words}")), b"");
     assert_has(&act(&format!("start --detach --first-port {port}")), "cluster of 3 nodes");
     await_role((Ipv4Addr::LOCALHOST, port).into(), "primary");

@@ -129,7 +129,8 @@ fn the_parts_of_a_reply_may_exceed_the_share_of_an_engine() {
     let shape = ["--engines", "4", "--partitions", "16", "--fsync", "never"];
     let cluster = Cluster::start_program(capped(), 1, &shape);
     serves(&cluster, 0);
-    let (mut writer, value) = (Client::to(cluster.address(0)), "x".repeat(500_000));
+    let mut writer = Client::to(cluster.address(0));
+    let value = "x".repeat(500_000);
     let keys: Vec<String> = (0..40).map(|number| number.to_string()).collect();
     for key in &keys {
         writer.run(&["SET", key, &value]);
@@ -146,7 +147,8 @@ fn the_parts_of_a_reply_may_exceed_the_share_of_an_engine() {
 #[test]
 fn the_parts_of_a_command_share_the_bound() {
     let cluster = small_node(&["--partitions", "16", "--eventual", "1"]);
-    let (mut client, large) = (Client::to(cluster.address(0)), "x".repeat(LARGE));
+    let mut client = Client::to(cluster.address(0));
+    let large = "x".repeat(LARGE);
     let keys: Vec<String> = (0..16).map(|number| format!("key{number}")).collect();
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
     for key in &keys {
@@ -182,8 +184,8 @@ fn the_parts_of_a_command_share_the_bound() {
 fn a_payload_that_expands_beyond_the_bound_is_refused() {
     let cluster = small_node(&[]);
     let repeats = BOUND / 264 + 1;
-    let (compressed, mut payload) =
-        ([b"\0a".to_vec(), b"\xE0\xFF\0".repeat(repeats)].concat(), Vec::new());
+    let compressed = [b"\0a".to_vec(), b"\xE0\xFF\0".repeat(repeats)].concat();
+    let mut payload = Vec::new();
     rdb::put_payload(&mut payload, |out| {
         out.push(0xC3);
         rdb::put_length(out, compressed.len() as u64);
@@ -200,8 +202,8 @@ fn a_payload_that_expands_beyond_the_bound_is_refused() {
 #[test]
 fn a_message_for_many_subscriptions_closes_their_client() {
     let cluster = small_node(&[]);
-    let (mut subscriber, mut publisher) =
-        (Client::to(cluster.address(0)), Client::to(cluster.address(0)));
+    let mut subscriber = Client::to(cluster.address(0));
+    let mut publisher = Client::to(cluster.address(0));
     for number in 0..REPEATS {
         subscriber.run(&["PSUBSCRIBE", &format!("[c{number}]")]);
     }

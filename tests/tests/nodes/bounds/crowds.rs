@@ -42,7 +42,8 @@ fn writes(cluster: &Cluster, bytes: usize) -> [(SocketAddr, Vec<u8>, &'static st
 
 /// Sends all of a request, and then reads the start of its reply.
 fn exchange(address: SocketAddr, request: &[u8]) -> String {
-    let (mut client, mut reply) = (Client::to(address), [0; 200]);
+    let mut client = Client::to(address);
+    let mut reply = [0; 200];
     client.stream.write_all(request).expect("the node takes the whole request");
     let count = client.stream.read(&mut reply).expect("the node replies");
     String::from_utf8_lossy(&reply[..count]).to_uppercase()

@@ -23,7 +23,8 @@ const PROTO: &str = include_str!("../../../../node/proto/driftless/v1/driftless.
 /// A node whose keys take far more bytes as JSON than they have.
 fn filled_node() -> Cluster {
     let cluster = small_node(&[]);
-    let (mut client, zeros) = (Client::to(cluster.address(0)), "\0".repeat(LARGE));
+    let mut client = Client::to(cluster.address(0));
+    let zeros = "\0".repeat(LARGE);
     client.run(&["SET", "large", &zeros]);
     client.run(&["SET", &zeros, "its name is large"]);
     client.run(&[&["RPUSH", "many"], &vec![""; BOUND / 16][..]].concat());
@@ -106,7 +107,8 @@ fn no_line_ends_a_node() {
         assert!(ask(line).contains("more than 1 MB of JSON"), "{line}");
     }
     assert!(ask(r#"{"command":"MGET","keys":["large"]}"#).contains("more than 1 MB of JSON"));
-    let (dense, controls) = (dense_json(BOUND / 5), "\x01".repeat(BOUND / 5));
+    let dense = dense_json(BOUND / 5);
+    let controls = "\x01".repeat(BOUND / 5);
     let words = ["PING", "STATUS", "SHUTDOWN", "AUTH", "SET", "GET", "DELETE"];
     for name in words.into_iter().chain(["STATS", "SERVERS", "KEYS", "EXPIRE", "SADD", "UNKNOWN"]) {
         let json = format!(r#"{{"command":"{name}","key":"k","value":{dense}}}"#);
@@ -158,7 +160,8 @@ impl Decoder for Raw {
 
 /// The paths of all methods of gRPC.
 fn methods() -> Vec<String> {
-    let (mut service, mut paths) = ("", Vec::new());
+    let mut service = "";
+    let mut paths = Vec::new();
     for line in PROTO.lines() {
         match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
             ["service", name, ..] => service = name,

@@ -77,7 +77,8 @@ fn a_node_whose_keys_fill_its_process_refuses_large_writes_and_deletes_many_keys
     let cluster =
         Cluster::start_program(capped(), 1, &["--maxmemory", "230mb", "--fsync", "never"]);
     serves(&cluster, 0);
-    let (mut client, value) = (Client::to(cluster.address(0)), "x".repeat(1 << 20));
+    let mut client = Client::to(cluster.address(0));
+    let value = "x".repeat(1 << 20);
     let mut replies = (0..300).map(|key| client.call(&["SET", &key.to_string(), &value]));
     let refusal = replies.find(|reply| *reply != Answer::Simple("OK".into()));
     assert!(

@@ -89,7 +89,8 @@ fn subscribers_that_read_nothing_are_closed_and_logged_once() {
     let cluster = small_node(&["--maxmemory-clients", "4mb", "--engines", "1"]);
     let deaf = [(); 3].map(|()| Subscriber::new(&cluster, false, false));
     let mut reader = Subscriber::new(&cluster, true, true);
-    let (mut publisher, text) = (Client::to(cluster.address(0)), "x".repeat(LARGE));
+    let mut publisher = Client::to(cluster.address(0));
+    let text = "x".repeat(LARGE);
     until("only the reader is left", || {
         let reached = publisher.call(&["PUBLISH", "news", &text]);
         reader.hears(false, &text);

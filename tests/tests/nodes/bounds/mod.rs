@@ -84,7 +84,8 @@ impl Client {
     }
 
     fn answer_unless_closed(&mut self) -> Option<(Answer, usize)> {
-        let (mut extent, mut piece) = (Extent::default(), [0; 16 << 10]);
+        let mut extent = Extent::default();
+        let mut piece = [0; 16 << 10];
         while extent.advance(&self.arrived).expect("it is RESP").is_none() {
             let count = self.stream.read(&mut piece).expect("the node answers");
             if count == 0 {

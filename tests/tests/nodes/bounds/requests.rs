@@ -88,7 +88,8 @@ impl Request<'_> {
     }
 
     fn word(&self, argument: &Argument) -> String {
-        let (group, by_name) = (self.spec.docs.group, self.spec.name.contains("lex"));
+        let group = self.spec.docs.group;
+        let by_name = self.spec.name.contains("lex");
         let word = match (argument.name, argument.kind) {
             ("numkeys" | "numfields" | "numids", _) => return self.repeats.to_string(),
             ("by-pattern" | "get-pattern", _) => return format!("{STRING}*"),

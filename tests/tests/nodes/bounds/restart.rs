@@ -12,7 +12,8 @@ const VALUE: usize = 500_000;
 fn check(arguments: &[&str]) {
     let mut cluster = Cluster::start(1, &[arguments, &["--fsync", "never"]].concat());
     serves(&cluster, 0);
-    let (mut client, empty) = (Client::to(cluster.address(0)), cluster.most_memory(0));
+    let mut client = Client::to(cluster.address(0));
+    let empty = cluster.most_memory(0);
     for value in ["a", "b"].map(|letter| letter.repeat(VALUE)) {
         (0..KEYS).for_each(|key| client.run(&["SET", &key.to_string(), &value]));
     }
@@ -42,7 +43,8 @@ fn a_restart_needs_little_more_memory_than_the_eventual_keys() {
 fn a_directory_that_is_too_large_names_the_memory_that_it_needs() {
     let mut cluster = Cluster::start(1, &["--fsync", "never"]);
     serves(&cluster, 0);
-    let (mut client, value) = (Client::to(cluster.address(0)), "x".repeat(VALUE));
+    let mut client = Client::to(cluster.address(0));
+    let value = "x".repeat(VALUE);
     (0..3 * KEYS).for_each(|key| client.run(&["SET", &key.to_string(), &value]));
     cluster.kill(0);
     cluster.set_program(0, capped());

@@ -85,7 +85,8 @@ fn a_burst_of_messages_closes_no_subscriber_of_another_channel() {
         client.run(&["SUBSCRIBE", channel]);
         client
     };
-    let (busy, mut quiet) = ([(); 40].map(|()| subscriber("busy")), subscriber("quiet"));
+    let busy = [(); 40].map(|()| subscriber("busy"));
+    let mut quiet = subscriber("quiet");
     let burst = "for _ = 1, 100 do redis.call('PUBLISH', 'busy', string.rep('x', 900)) end \
                  redis.call('PUBLISH', 'quiet', 'hi')";
     let mut client = Client::to(cluster.address(0));

@@ -60,7 +60,8 @@ async fn batch(client: &Client) -> Result<(), Error> {
 }
 
 async fn watch(client: &Client) -> Result<(), Error> {
-    let (mut one, mut all) = (client.watch("w").await?, client.watch_prefix("w").await?);
+    let mut one = client.watch("w").await?;
+    let mut all = client.watch_prefix("w").await?;
     let places: Places = one.places().iter().collect();
     client.put("w", "1").await?;
     client.delete("w").await?;

@@ -20,7 +20,8 @@ type Names = BTreeMap<String, BTreeSet<String>>;
 #[test]
 fn the_names_of_all_releases_exist() {
     let cluster = node_with_a_key(&[]);
-    let (mut missing, mut released) = (Names::new(), Names::new());
+    let mut missing = Names::new();
+    let mut released = Names::new();
     for (topic, names) in RELEASES.into_iter().flat_map(list) {
         released.entry(topic).or_default().extend(names);
     }

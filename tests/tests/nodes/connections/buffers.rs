@@ -14,10 +14,11 @@ fn bytes_of(operator: &mut Client, id: &str, name: &str) -> usize {
 fn a_whole_pipeline_may_be_sent_before_any_answer_is_read() {
     for threads in IO_THREADS {
         let cluster = Cluster::start(1, &[threads]);
-        let (mut operator, mut client) =
-            (Client::connect(cluster.address(0)), Client::connect(cluster.address(0)));
+        let mut operator = Client::connect(cluster.address(0));
+        let mut client = Client::connect(cluster.address(0));
         let id = client.ask("CLIENT ID");
-        let (page, film) = ("p".repeat(10_000), "f".repeat(MB));
+        let page = "p".repeat(10_000);
+        let film = "f".repeat(MB);
         assert_eq!(client.ask(&format!("SET film {film}")), "OK");
 
         // These answers are no larger than their commands, so all commands run.
@@ -63,8 +64,8 @@ fn a_client_that_reads_nothing_can_be_found_and_closed() {
 fn a_waiting_client_that_hangs_up_behind_many_commands_takes_no_element() {
     for threads in IO_THREADS {
         let cluster = Cluster::start(1, &[threads]);
-        let (mut operator, mut worker) =
-            (Client::connect(cluster.address(0)), Client::connect(cluster.address(0)));
+        let mut operator = Client::connect(cluster.address(0));
+        let mut worker = Client::connect(cluster.address(0));
         let id = worker.ask("CLIENT ID");
         worker.send("BLPOP jobs 0");
         worker.send_bytes(&encode(&format!("EXISTS {}", "k".repeat(10_000))).repeat(1_000));

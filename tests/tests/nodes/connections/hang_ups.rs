@@ -129,7 +129,8 @@ fn the_other_ports_drop_such_reads_too() {
     let page = format!("SET page {}", "x".repeat(500_000));
     until("the node serves", || (operator.ask(&page) == "OK").then_some(()));
     let hits = || Info::ask(&cluster.url(0)).expect("the node serves").number("keyspace_hits");
-    let (lines, web) = (cluster.lines_address(0), cluster.http_address(0));
+    let lines = cluster.lines_address(0);
+    let web = cluster.http_address(0);
     for (address, set, read) in [
         (lines, line as fn(&str) -> Vec<u8>, &b"GET page\n"[..]),
         (lines, line, b"{\"command\":\"MGET\",\"keys\":[\"page\"]}\n"),

@@ -65,7 +65,8 @@ fn a_node_at_its_limit_is_a_problem_until_it_has_room() {
 fn spare_places_need_the_password_too() {
     let flags = ["--max-clients=4", "--engines=2", "--partitions=2", "--password=right"];
     let cluster = Cluster::start(1, &flags);
-    let (address, status) = (cluster.address(0), ["status", "--password=right"]);
+    let address = cluster.address(0);
+    let status = ["status", "--password=right"];
     await_no_problem(address, &status);
     let mut leaked = Vec::new();
     until("both engines are full", || {

@@ -87,7 +87,8 @@ fn a_node_serves_and_stops_whatever_happens_to_its_log() {
     // Only lines for debugging can fill a pipe, because other repeats are left out.
     let arguments = ["--password", "right", "--log-level", "info,driftless::events=debug"];
     let mut closed_pipe = Node::start(&arguments, Stdio::piped);
-    (closed_pipe.process.stdout, closed_pipe.process.stderr) = (None, None);
+    closed_pipe.process.stdout = None;
+    closed_pipe.process.stderr = None;
     for mut node in [Node::start(&arguments, full_disk), closed_pipe] {
         log_lines(&node, 3);
         until("the lines are counted", || (node.lost_lines() >= 3).then_some(()));
@@ -129,7 +130,8 @@ fn clients_of_all_doors_leave_files_for_the_disk_and_for_other_nodes() {
 
     let files = || fs::read_dir(cluster.data_dir(0).join("engine-0")).expect("it exists");
     let newest = || files().flatten().map(|file| file.file_name()).collect::<Vec<_>>();
-    let (before, write) = (newest(), format!("SET k {}", "v".repeat(4 << 20)));
+    let before = newest();
+    let write = format!("SET k {}", "v".repeat(4 << 20));
     while newest() == before {
         assert_eq!(writer.ask(&write), "OK");
     }

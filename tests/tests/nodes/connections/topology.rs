@@ -11,7 +11,9 @@ fn all_nodes_send_clients_to_the_advertised_ports() {
     let own = free_port();
     let mut cluster = Cluster::start(1, &[]);
     let other = cluster.join(&["--sentinel-port", &own.to_string()]);
-    let (plain, sharded, sentinel) = (cluster.address(0), cluster.cluster_address(0), free_port());
+    let plain = cluster.address(0);
+    let sharded = cluster.cluster_address(0);
+    let sentinel = free_port();
     cluster.kill(0);
     cluster.set_variable(0, "DRIFTLESS_SENTINEL_PORT", &sentinel.to_string());
     let gossip = format!("1:{}", cluster.nodes_address(0).port());

@@ -44,7 +44,8 @@ fn hot_keys() -> Vec<String> {
 
 /// Writes keys through the first node. The hot keys must stay, and the cache must end up full.
 fn fill(cluster: &Cluster, keys: Range<u64>, readers: &mut [Connection]) {
-    let (mut writer, hot) = (open(&cluster.url(0)), hot_keys());
+    let mut writer = open(&cluster.url(0));
+    let hot = hot_keys();
     for first in keys.step_by(PIPELINE) {
         let mut batch = redis::pipe();
         for key in (first..).take(PIPELINE) {

@@ -24,7 +24,8 @@ fn a_transaction_on_a_hundred_keys_answers_as_redis_does() {
     for partitions in ["1", "16"] {
         let cluster = start(3, &["--partitions", partitions, "--replication-factor", "2"]);
         for at in 0..3 {
-            let (mut pipeline, mut wanted) = (redis::pipe(), Vec::new());
+            let mut pipeline = redis::pipe();
+            let mut wanted = Vec::new();
             for number in 0..100 {
                 let key = format!("key:{at}:{number}");
                 pipeline.set(&key, number).incr(&key, 1).get(&key);
@@ -62,8 +63,8 @@ fn every_door_refuses_what_cannot_be_merged() {
         assert!(refusal(client, "EXEC").starts_with("EXECABORT "), "{line}");
         assert_eq!(answer::<u32>(client, "EXISTS queued"), 0);
 
-        let (words, head): (Vec<_>, _) =
-            (line.split(' ').collect(), [("content-type", "application/json")]);
+        let words: Vec<_> = line.split(' ').collect();
+        let head = [("content-type", "application/json")];
         let body = json!(words).to_string();
         let response = request(cluster.http_address(0), "POST", "/command", &head, body.as_bytes());
         assert_eq!(
@@ -130,7 +131,8 @@ fn every_door_serves_without_a_majority() {
         for number in 0..20 {
             client.put(format!("rust{number}"), "1").await.expect("the last node takes it");
         }
-        let (mut keys, mut count) = (client.scan(""), 0);
+        let mut keys = client.scan("");
+        let mut count = 0;
         while keys.next().await.transpose().expect("the scan goes on").is_some() {
             count += 1;
         }
@@ -154,7 +156,8 @@ fn every_door_serves_without_a_majority() {
 
 #[test]
 fn a_backup_carries_eventual_keys_of_all_types_with_their_deadlines() {
-    let (first, second) = (start(3, SEVERAL), start(1, &["--partitions", "3"]));
+    let first = start(3, SEVERAL);
+    let second = start(1, &["--partitions", "3"]);
     let from = &mut open(&first.url(0));
     for line in [
         "SET text value PXAT 4000000000001",

@@ -124,7 +124,8 @@ fn a_replica_that_is_stopped_costs_no_forwarded_write() {
     };
     let (holders, others): (Vec<usize>, Vec<usize>) = (0..3).partition(holds);
     let mut client = open(&cluster.url(others[0]));
-    let (count, ends) = (AtomicU64::new(0), AtomicBool::new(false));
+    let count = AtomicU64::new(0);
+    let ends = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
             while !ends.load(Ordering::Relaxed) {

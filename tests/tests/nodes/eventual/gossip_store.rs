@@ -113,7 +113,8 @@ impl Store {
         let others = (0..3).filter(|other| *other != at).map(|other| self.nodes[other].grpc);
         let peers: Vec<_> = others.map(|port| format!("127.0.0.1:{port}")).collect();
         let log = File::create(self.log_path(at)).expect("the directory can be written to");
-        let (node, number) = (&mut self.nodes[at], (at + 1).to_string());
+        let node = &mut self.nodes[at];
+        let number = (at + 1).to_string();
         let mut command = Command::new(binary());
         command
             .arg("serve")
@@ -165,7 +166,8 @@ impl Store {
         run(async {
             let client = grpc((Ipv4Addr::LOCALHOST, self.nodes[at].grpc).into()).await;
             let set = async |number: &u32| {
-                let (key, value) = (format!("key{number}").into(), format!("v{number}").into());
+                let key = format!("key{number}").into();
+                let value = format!("v{number}").into();
                 let request = SetRequest { key, value, ..SetRequest::default() };
                 client.clone().set(request).await.expect("the node takes the key");
             };

@@ -106,7 +106,8 @@ fn grow(cluster: &mut Cluster) -> usize {
 
 #[test]
 fn a_backup_takes_eventual_keys_to_a_cluster_that_gains_from_new_nodes() {
-    let (mut old, mut new) = (start(2, &["--partitions", "1"]), start(2, &[]));
+    let mut old = start(2, &["--partitions", "1"]);
+    let mut new = start(2, &[]);
     let pairs: Vec<_> = (0..200).map(|number| format!("key{number} {number}")).collect();
     answer::<()>(&mut open(&old.url(0)), &format!("MSET {}", pairs.join(" ")));
     assert_eq!(grow(&mut old), 2);

@@ -44,7 +44,8 @@ fn play(client: &mut Connection) -> Vec<String> {
 
 #[test]
 fn sixteen_partitions_answer_as_one_does() {
-    let (one, sixteen) = (start(1, &["--partitions", "1"]), start(1, &[]));
+    let one = start(1, &["--partitions", "1"]);
+    let sixteen = start(1, &[]);
     let mut client = open(&sixteen.url(0));
     for (got, wanted) in play(&mut client).into_iter().zip(play(&mut open(&one.url(0)))) {
         assert_eq!(got, wanted);

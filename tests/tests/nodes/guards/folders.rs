@@ -32,12 +32,14 @@ fn cluster(folder: &Path, words: &[&str]) -> Output {
 #[test]
 fn a_copy_is_a_cluster_of_its_own_and_a_moved_one_keeps_its_keys() {
     let mut original = Launched::start(1);
-    let (url, home) = (original.url(0), original.directory().to_owned());
+    let url = original.url(0);
+    let home = original.directory().to_owned();
     let order = || connect(&url).unwrap().get::<_, String>("order").unwrap();
     connect(&url).unwrap().set::<_, _, ()>("order", "paid").unwrap();
     original.stop();
 
-    let (copy, moved) = (Folder(home.with_extension("copy")), Folder(home.with_extension("moved")));
+    let copy = Folder(home.with_extension("copy"));
+    let moved = Folder(home.with_extension("moved"));
     assert!(Command::new("cp").arg("-r").args([&home, &copy.0]).status().unwrap().success());
     assert!(cluster(&copy.0, &["start", "--detach"]).status.success());
     assert_eq!(order(), "paid");

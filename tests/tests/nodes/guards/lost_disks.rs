@@ -26,7 +26,8 @@ fn await_keys(cluster: &Cluster, at: usize, wanted: usize) {
 fn restart_with(cluster: &mut Cluster, flags: &[&str]) {
     let peers: Vec<_> = (0..3).map(|at| cluster.nodes_address(at).to_string()).collect();
     for at in 0..3 {
-        let (number, peers) = ((at + 1).to_string(), peers.join(","));
+        let number = (at + 1).to_string();
+        let peers = peers.join(",");
         let founder = ["--node-num", &number, "--total-nodes", "3", "--peers", &peers];
         cluster.set_arguments(at, &[&founder, flags].concat());
         if cluster.running().contains(&at) {

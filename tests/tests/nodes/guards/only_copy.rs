@@ -35,7 +35,8 @@ fn write(cluster: &Cluster, keys: Range<usize>) {
 
 /// Flips a bit of a value in the log of the first node.
 fn damage(cluster: &Cluster, key: usize) {
-    let (file, value) = (cluster.data_dir(0).join("engine-0/segment-1.log"), value(key));
+    let file = cluster.data_dir(0).join("engine-0/segment-1.log");
+    let value = value(key);
     let mut bytes = fs::read(&file).unwrap();
     let at = bytes.windows(value.len()).position(|it| it == value.as_bytes()).unwrap();
     bytes[at] ^= 1;
@@ -66,7 +67,8 @@ fn lost_in_a_move(received: usize) -> Vec<usize> {
         .exec(&mut connect(&cluster.url(0)).unwrap())
         .unwrap();
     write(&cluster, 0..received);
-    let (log, last) = (cluster.data_dir(1).join("engine-0/segment-1.log"), value(received - 1));
+    let log = cluster.data_dir(1).join("engine-0/segment-1.log");
+    let last = value(received - 1);
     until("the receiver has them", || String::from_utf8_lossy(&fs::read(&log).ok()?).find(&last));
     (1..NODES).for_each(|at| cluster.kill(at));
     write(&cluster, received..40);
@@ -88,7 +90,8 @@ fn lost_in_a_move(received: usize) -> Vec<usize> {
 }
 
 fn missing_on_disk(cluster: &Cluster, at: usize, keys: Range<usize>) -> Vec<usize> {
-    let (directory, mut export) = (cluster.data_dir(at), Command::new(binary()));
+    let directory = cluster.data_dir(at);
+    let mut export = Command::new(binary());
     let file = directory.with_extension("export");
     export.arg("export").arg(directory).arg("--output").arg(&file).output().unwrap();
     let text = String::from_utf8_lossy(&fs::read(file).unwrap()).into_owned();
@@ -120,7 +123,8 @@ fn an_accepted_loss_outlasts_a_crash_and_excuses_no_further_damage() {
 
     set_flags(&mut cluster, &[]);
     let file = |name| cluster.data_dir(0).join("engine-0").join(name);
-    let (log, marker) = (file("segment-1.log"), file("accepted-loss"));
+    let log = file("segment-1.log");
+    let marker = file("accepted-loss");
     let accepted = fs::read(&log).unwrap();
     damage(&cluster, 20);
     let said = cluster.refusal(0);

@@ -54,7 +54,8 @@ fn with_two_of_five_nodes_dead_the_others_are_ready_and_report_partial_writes() 
 
     let pairs = (0..60).flat_map(|number| [format!("key{number}"), "value".to_owned()]);
     let words: Vec<_> = ["MSET".to_owned()].into_iter().chain(pairs).collect();
-    let (kind, body) = ([("content-type", "application/json")], serde_json::json!(words));
+    let kind = [("content-type", "application/json")];
+    let body = serde_json::json!(words);
     let answer =
         request(cluster.http_address(0), "POST", "/command", &kind, body.to_string().as_bytes());
     assert_eq!((answer.status, answer.header("driftless-outcome")), (502, Some("partial")));

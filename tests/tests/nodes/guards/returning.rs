@@ -19,7 +19,8 @@ fn write(cluster: &Cluster, at: usize, value: &str) {
 
 /// The error of the first node. A client tries to write to it from the start, and must fail.
 fn refusal_under_writes(cluster: &mut Cluster) -> String {
-    let (url, ended) = (cluster.url(0), AtomicBool::new(false));
+    let url = cluster.url(0);
+    let ended = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             until("the node ends", || {
@@ -41,7 +42,8 @@ fn a_lone_founder_serves_neither_an_empty_nor_an_outdated_directory() {
     write(&cluster, 0, "old");
     ring::settled(&cluster, 1);
     cluster.kill(0);
-    let (directory, copy) = (cluster.data_dir(0), cluster.data_dir(0).with_extension("copy"));
+    let directory = cluster.data_dir(0);
+    let copy = cluster.data_dir(0).with_extension("copy");
     assert!(Command::new("cp").arg("-r").args([&directory, &copy]).status().unwrap().success());
     cluster.restart(0);
     cluster.join(&[]);

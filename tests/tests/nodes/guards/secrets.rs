@@ -19,7 +19,8 @@ fn restart(cluster: &mut Cluster, at: usize, peers: &[usize], flags: &[&str]) {
         cluster.kill(at);
     }
     let peers: Vec<_> = peers.iter().map(|at| cluster.nodes_address(*at).to_string()).collect();
-    let (number, peers) = ((at + 1).to_string(), peers.join(","));
+    let number = (at + 1).to_string();
+    let peers = peers.join(",");
     let founder = ["--node-num", &number, "--total-nodes", "2", "--peers", &peers];
     cluster.set_arguments(at, &[&founder, flags].concat());
     cluster.restart(at);
@@ -146,7 +147,8 @@ fn founders_that_began_apart_agree_on_a_random_secret_of_their_hashes() {
 fn the_login_of_a_client_does_not_go_to_other_addresses() {
     // Gossip is slow, so the node goes on asking a member that has ended.
     let mut cluster = Cluster::start(2, &["--password", "swordfish", "--probe-ms", "5000"]);
-    let (door, login) = (cluster.http_address(0), [("authorization", "Bearer swordfish")]);
+    let door = cluster.http_address(0);
+    let login = [("authorization", "Bearer swordfish")];
     let status = || request(door, "GET", "/status", &login, b"").json();
     until("the other node reports", || status()["nodes"][1]["version"].is_string().then_some(()));
     let forged = [("driftless-signature", "AAAA")];

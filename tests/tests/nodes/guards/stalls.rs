@@ -24,7 +24,8 @@ fn write(cluster: &Cluster, at: usize) {
 
 /// Starts a founder that does not run.
 fn start(cluster: &mut Cluster, at: usize, peers: &str, flags: &[&str]) {
-    let (number, total) = ((at + 1).to_string(), cluster.len().to_string());
+    let number = (at + 1).to_string();
+    let total = cluster.len().to_string();
     let founder = ["--node-num", &number, "--total-nodes", &total, "--peers", peers];
     cluster.set_arguments(at, &[&founder, flags].concat());
     cluster.restart(at);
@@ -142,7 +143,8 @@ fn status_names_a_cutover_without_the_majority_of_the_ring() {
     write(&cluster, 0);
     await_founded(&cluster);
     ring::change(&cluster, &["drain", "4"]);
-    let (mut node, mut partitions) = (connect(&cluster.url(0)).unwrap(), 1);
+    let mut node = connect(&cluster.url(0)).unwrap();
+    let mut partitions = 1;
     // The pause waits for the fourth member, which runs just often enough not to be missed.
     until("the cutover begins", || {
         signal(&cluster, 3, "-STOP");

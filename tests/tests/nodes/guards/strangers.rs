@@ -45,7 +45,9 @@ fn found_at(address: SocketAddr, founders: usize, flags: &[&str]) -> Cluster {
 
 fn set_peers(cluster: &mut Cluster, at: usize, peers: &[SocketAddr]) {
     let peers: Vec<_> = peers.iter().map(ToString::to_string).collect();
-    let (number, total, peers) = ((at + 1).to_string(), cluster.len().to_string(), peers.join(","));
+    let number = (at + 1).to_string();
+    let total = cluster.len().to_string();
+    let peers = peers.join(",");
     cluster.set_arguments(at, &["--node-num", &number, "--total-nodes", &total, "--peers", &peers]);
 }
 
@@ -73,7 +75,8 @@ fn a_cluster_neither_captures_nor_stops_a_founder_at_the_address_of_its_dead_nod
 
 #[test]
 fn a_stranger_among_the_peers_neither_stops_a_member_nor_captures_a_wiped_one() {
-    let (mut own, other) = (start_named(3, 0, "own"), start_named(3, 1, "other"));
+    let mut own = start_named(3, 0, "own");
+    let other = start_named(3, 1, "other");
     let peers = [own.nodes_address(0), other.nodes_address(2)];
     set_peers(&mut own, 2, &peers);
     for is_wiped in [false, true] {
@@ -207,7 +210,8 @@ fn a_founder_that_no_peer_leads_to_gives_way_even_with_the_lower_secret() {
 
 #[test]
 fn gossip_does_not_mix_two_clusters() {
-    let (mut own, mut other) = (Cluster::start(2, &[]), Cluster::start(2, &[]));
+    let mut own = Cluster::start(2, &[]);
+    let mut other = Cluster::start(2, &[]);
     let stranger = other.join(&[]);
     ring::settled(&own, 1);
     ring::settled(&other, 1);

@@ -12,7 +12,9 @@ const EMPTY: &[u8] = b"+FULLRESYNC new 9\r\n$18\r\nREDIS0009\xff\0\0\0\0\0\0\0\0
 
 #[test]
 fn the_follower_acknowledges_nothing_and_finds_the_promoted_replica() {
-    let (old, new, node) = (Primary::start(), Primary::start(), Node::start());
+    let old = Primary::start();
+    let new = Primary::start();
+    let node = Node::start();
     let replica = new.address.replace("127.0.0.1:", "slave0:ip=127.0.0.1,port=");
     old.tells(&["master_replid:one", "min_slaves_good_slaves:1", &replica]);
     let follower = Tool::start(&node, &["follow", &old.address]);
@@ -36,7 +38,9 @@ fn the_follower_acknowledges_nothing_and_finds_the_promoted_replica() {
 
 #[test]
 fn a_sentinel_names_the_primary() {
-    let (sentinel, old, new) = (Primary::start(), Primary::start(), Primary::start());
+    let sentinel = Primary::start();
+    let old = Primary::start();
+    let new = Primary::start();
     let node = Node::start();
     sentinel.tells(&["redis_mode:sentinel"]);
     sentinel.monitors(&old);
@@ -52,8 +56,10 @@ fn a_sentinel_names_the_primary() {
 
 #[test]
 fn only_resync_deletes_a_good_copy_or_the_keys_of_other_clients() {
-    let (primary, node) = (Primary::start(), Node::start());
-    let (follow, resync) = (["follow", &primary.address], ["follow", &primary.address, "--resync"]);
+    let primary = Primary::start();
+    let node = Node::start();
+    let follow = ["follow", &primary.address];
+    let resync = ["follow", &primary.address, "--resync"];
     let first = Tool::start(&node, &follow);
     let stream = arrays(&["SET a 1"]);
     let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
@@ -89,7 +95,8 @@ fn only_resync_deletes_a_good_copy_or_the_keys_of_other_clients() {
 
 #[test]
 fn the_postponed_ttls_of_a_migration_do_not_come_back_unnoticed() {
-    let (primary, node) = (Primary::start(), Node(Cluster::start(1, &["--retention-s=1h"])));
+    let primary = Primary::start();
+    let node = Node(Cluster::start(1, &["--retention-s=1h"]));
     let _follower = Tool::start(&node, &["follow", &primary.address]);
     let stream = arrays(&["SET a 1 PXAT 4000000000000"]);
     let _link = primary.serve("PSYNC ? -1", &[EMPTY, &stream]);
@@ -107,7 +114,8 @@ fn the_postponed_ttls_of_a_migration_do_not_come_back_unnoticed() {
 
 #[test]
 fn a_user_without_rights_on_the_ring_is_warned_and_follows_a_flush() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     node.ask("acl setuser copier on nopass +@all -ring -replconf -sentinel ~*");
     let follow = ["follow", &primary.address, "--user=copier", "--password=any"];
     let follower = Tool::start(&node, &follow);
@@ -122,7 +130,8 @@ fn a_user_without_rights_on_the_ring_is_warned_and_follows_a_flush() {
 
 #[test]
 fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
-    let (primary, mut node) = (Primary::start(), Node(Cluster::start(3, &[])));
+    let primary = Primary::start();
+    let mut node = Node(Cluster::start(3, &[]));
     let write = |node: &Node, at: usize| {
         let reply = cmd("SET").arg(&["own", "1"]).exec(&mut connect(&node.0.url(at)).ok()?);
         reply.map_or_else(|error| error.code().map(str::to_owned), |()| Some("OK".to_owned()))
@@ -173,7 +182,8 @@ fn all_nodes_are_read_only_until_the_cutover_and_any_of_them_may_fail() {
 
 #[test]
 fn the_cutover_refuses_a_stale_source_and_one_that_takes_writes() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let finish = ["follow", &primary.address, "--finish"];
     let follower = Tool::start(&node, &finish[..2]);
     let stream = arrays(&["RENAME unsent new", "SET a 1"]);
@@ -195,7 +205,8 @@ fn the_cutover_refuses_a_stale_source_and_one_that_takes_writes() {
 
 #[test]
 fn a_second_cutover_repairs_the_writes_that_have_failed_the_first() {
-    let (source, node) = (Node::start(), Node::start());
+    let source = Node::start();
+    let node = Node::start();
     source.ask("mset same 1 late 2");
     let sealed = serde_json::json!({
         "stamp": [1, 1],
@@ -213,7 +224,8 @@ fn a_second_cutover_repairs_the_writes_that_have_failed_the_first() {
 /// A node refuses PSYNC, so it can play a hosted Redis.
 #[test]
 fn a_scan_follows_notifications_and_the_cutover_repairs_the_rest() {
-    let (source, node) = (Node::start(), Node::start());
+    let source = Node::start();
+    let node = Node::start();
     let follow = ["follow", &source.0.url(0)];
     source.load(&file("valkey-9.1.rdb"), true, "");
     source.ask("config set notify-keyspace-events Eg$");

@@ -33,7 +33,8 @@ struct Facts {
 impl Primary {
     pub(super) fn start() -> Self {
         let (listener, address) = listen();
-        let ((tell, links), facts) = (channel(), Arc::<Mutex<Facts>>::default());
+        let (tell, links) = channel();
+        let facts = Arc::<Mutex<Facts>>::default();
         let shared = Arc::clone(&facts);
         spawn(move || {
             for (number, mut link) in listener.incoming().flatten().enumerate() {
@@ -144,7 +145,8 @@ pub(super) fn wait_for(node: &Node, question: &str, answer: &str) {
 
 #[test]
 fn a_follower_resumes_where_it_was_and_lets_no_key_expire_before_the_cutover() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let follow = ["follow", &primary.address];
     let first = arrays(&["SELECT 3", "SET kept 1 PXAT 1000", "SET ends 1 PXAT 1000", "INCR n"]);
     let second = arrays(&["MULTI", "INCR n", "PERSIST kept", "RPUSH l a b c", "RPOP l 2", "EXEC"]);
@@ -172,7 +174,8 @@ fn a_follower_resumes_where_it_was_and_lets_no_key_expire_before_the_cutover() {
 /// Each transaction costs a few round trips, so their number decides the speed between regions.
 #[test]
 fn a_follower_that_lags_applies_megabytes_in_each_transaction() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let _follower = Tool::start(&node, &["follow", &primary.address]);
     let mut link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb")]);
     link.write_all(&arrays(&["SET first 1"])).expect("the follower reads");
@@ -198,7 +201,9 @@ fn a_follower_that_lags_applies_megabytes_in_each_transaction() {
 #[test]
 fn a_transaction_without_a_reply_is_applied_once() {
     for is_late in [false, true] {
-        let (primary, node, (proxy, address)) = (Primary::start(), Node::start(), listen());
+        let primary = Primary::start();
+        let node = Node::start();
+        let (proxy, address) = listen();
         let port = address.rsplit(':').next().expect("it has a port");
         let _follower = Tool::at(&node, port, &["follow", &primary.address]);
         std::thread::scope(|scope| {
@@ -241,14 +246,16 @@ fn forward_until(word: &[u8], mut from: &TcpStream, mut to: &TcpStream) -> Vec<u
 
 #[test]
 fn flushes_and_new_snapshots_replace_the_keys() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let _follower = Tool::start(&node, &["follow", &primary.address]);
     let stream = arrays(&["SET gone 1", "FLUSHDB", "SWAPDB 0 3", "SET stale 1"]);
     let link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
     wait_for(&node, "mget stale three", "1 3");
     assert_eq!(node.ask("-n 3 dbsize"), "0");
     drop(link);
-    let (rdb, mark) = (fs::read(file("dump.rdb")).expect("it is there"), [b'f'; 40]);
+    let rdb = fs::read(file("dump.rdb")).expect("it is there");
+    let mark = [b'f'; 40];
     let diskless: [&[u8]; 5] = [b"+FULLRESYNC new 7\r\n$EOF:", &mark, b"\r\n", &rdb, &mark];
     let _link = primary.serve(&format!("PSYNC one {}", stream.len() + 1), &diskless);
     wait_for(&node, "hget h f", "v");
@@ -257,7 +264,8 @@ fn flushes_and_new_snapshots_replace_the_keys() {
 
 #[test]
 fn obstacles_stop_the_follower_with_their_names() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let follow = ["follow", &primary.address];
     Tool::start(&node, &["follow", &format!("redis://x@{}", follow[1])]).ends(false, "WRONGPASS");
     node.ask("-n 2 set old 1");
@@ -282,7 +290,8 @@ fn obstacles_stop_the_follower_with_their_names() {
 
 #[test]
 fn compare_names_each_kind_of_difference() {
-    let (source, target) = (Node::start(), Node::start());
+    let source = Node::start();
+    let target = Node::start();
     let compare = ["compare", &source.0.url(0)];
     source.load(&file("valkey-9.1.rdb"), true, "");
     for (change, says) in [

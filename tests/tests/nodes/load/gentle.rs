@@ -33,7 +33,8 @@ fn small_node() -> Node {
 #[test]
 fn no_tool_opens_more_replies_than_its_source_has_room_for() {
     for (hidden, protocol) in [(&[][..], None), (&["MEMORY", "WATCH"][..], Some("-3"))] {
-        let (source, node) = (Hosted::start(hidden), small_node());
+        let source = Hosted::start(hidden);
+        let node = small_node();
         fill(&source.node, 30, &["SET page:# @@@@@@@@@@"]);
         fill(&source.node, 220, &["APPEND text #@", "RPUSH li}st #@@@@@", "SADD set #@"]);
         fill(&source.node, 220, &["HSET hash # @", "ZADD zset #.1 #@", "XADD stream 1-# f @"]);
@@ -46,7 +47,8 @@ fn no_tool_opens_more_replies_than_its_source_has_room_for() {
         assert_eq!(node.ask("dbsize"), "37", "only the checkpoint comes on top");
         Tool::start(&node, &["compare", &source.address]).ends(true, "Keys: 36.");
 
-        let (backup, loaded) = (node.write("backup", b""), Node::start());
+        let backup = node.write("backup", b"");
+        let loaded = Node::start();
         let mut save = Command::new(binary());
         save.args(["cli", "-p", source.address.trim_start_matches("127.0.0.1:")]).args(protocol);
         let saved = save.arg("--save").arg(&backup).output().unwrap();
@@ -64,7 +66,8 @@ fn no_tool_opens_more_replies_than_its_source_has_room_for() {
 #[test]
 fn a_key_that_changes_between_its_pieces_is_copied_later() {
     for hidden in [&[][..], &["WATCH"]] {
-        let (source, node) = (Hosted::start(hidden), Node::start());
+        let source = Hosted::start(hidden);
+        let node = Node::start();
         fill(&source.node, 101, &["RPUSH list #@"]);
         source.filter().race = Some(("LRANGE", "LMOVE list list LEFT RIGHT"));
         let follower = Tool::start(&node, &["follow", &source.address]);
@@ -82,7 +85,8 @@ fn a_key_that_changes_between_its_pieces_is_copied_later() {
 
 #[test]
 fn a_key_that_keeps_changing_is_read_whole_if_the_source_has_room() {
-    let (source, node) = (Hosted::start(&[]), Node::start());
+    let source = Hosted::start(&[]);
+    let node = Node::start();
     fill(&source.node, 71, &["RPUSH list #@"]);
     source.filter().race = Some(("LRANGE", "LMOVE list list LEFT RIGHT"));
     let follower = Tool::start(&node, &["follow", &source.address]);
@@ -92,10 +96,12 @@ fn a_key_that_keeps_changing_is_read_whole_if_the_source_has_room() {
 
 #[test]
 fn a_cutover_without_the_source_fails_if_a_key_was_never_copied() {
-    let (source, node) = (Hosted::start(&[]), Node::start());
+    let source = Hosted::start(&[]);
+    let node = Node::start();
     fill(&source.node, 150, &["RPUSH list #@"]);
     source.filter().race = Some(("LRANGE", "LMOVE list list LEFT RIGHT"));
-    let (follow, finish) = (["follow", &source.address], ["follow", "--finish"]);
+    let follow = ["follow", &source.address];
+    let finish = ["follow", "--finish"];
     for _ in 0..2 {
         Tool::start(&node, &follow).says("has scanned");
         Tool::start(&node, &finish).ends(false, "never copied, first \"list\" in keyspace 0");
@@ -108,7 +114,8 @@ fn a_cutover_without_the_source_fails_if_a_key_was_never_copied() {
 
 #[test]
 fn only_an_eviction_that_is_not_yet_repaired_excuses_a_deletion() {
-    let (source, node) = (Hosted::start(&[]), Node::start());
+    let source = Hosted::start(&[]);
+    let node = Node::start();
     let finish = ["follow", &source.address, "--finish"];
     fill(&source.node, 10, &["SET job:# 1"]);
     Tool::start(&node, &finish[..2]).says("has scanned");
@@ -121,7 +128,8 @@ fn only_an_eviction_that_is_not_yet_repaired_excuses_a_deletion() {
 #[cfg(target_os = "linux")]
 #[test]
 fn short_elements_take_little_memory_in_the_tool() {
-    let (source, node) = (Hosted::start(&["MEMORY"]), Node::start());
+    let source = Hosted::start(&["MEMORY"]);
+    let node = Node::start();
     source.filter().free_bytes = 64 << 20;
     // The list is never written, so only the read counts.
     source.filter().race = Some(("MULTI", "RPUSH list 7"));
@@ -138,8 +146,10 @@ fn short_elements_take_little_memory_in_the_tool() {
 
 #[test]
 fn a_source_with_a_short_info_is_compared_and_cut_over() {
-    let (source, node) = (Hosted::start(&[]), small_node());
-    let (compare, finish) = (["compare", &source.address], ["follow", &source.address, "--finish"]);
+    let source = Hosted::start(&[]);
+    let node = small_node();
+    let compare = ["compare", &source.address];
+    let finish = ["follow", &source.address, "--finish"];
     source.node.ask("-n 3 set hidden 1");
     Tool::start(&node, &compare).ends(false, "keyspace 3, \"hidden\": only the source has it");
     Tool::start(&node, &finish[..2]).says("has scanned");
@@ -160,11 +170,13 @@ fn a_source_with_a_short_info_is_compared_and_cut_over() {
 
 #[test]
 fn a_busy_key_is_copied_at_a_bounded_rate() {
-    let (source, node) = (Node::start(), Node::start());
+    let source = Node::start();
+    let node = Node::start();
     source.ask("config set notify-keyspace-events EA");
     let follower = Tool::start(&node, &["follow", &source.0.url(0)]);
     follower.says("has scanned");
-    let (begun, half_a_megabyte) = (Instant::now(), "@".repeat(500));
+    let begun = Instant::now();
+    let half_a_megabyte = "@".repeat(500);
     fill(&source, 1, &[&format!("HSET busy field {half_a_megabyte}")]);
     let mut seen = BTreeSet::new();
     for round in 0..20 {
@@ -179,7 +191,8 @@ fn a_busy_key_is_copied_at_a_bounded_rate() {
 
 #[test]
 fn the_cutover_deletes_what_an_interrupted_copy_has_left() {
-    let (source, node) = (Hosted::start(&[]), Node::start());
+    let source = Hosted::start(&[]);
+    let node = Node::start();
     Tool::start(&node, &["follow", &source.address]).says("has scanned");
     fill(&node, 1, &["REPLCONF import 1", "SELECT 2", "RPUSH driftless:follow:part:{7} @"]);
     Tool::start(&node, &["follow", "--finish"]).ends(true, "");
@@ -188,7 +201,8 @@ fn the_cutover_deletes_what_an_interrupted_copy_has_left() {
 
 #[test]
 fn a_backup_reads_a_busy_key_whole_even_if_the_source_has_no_room() {
-    let (source, node) = (Hosted::start(&[]), Node::start());
+    let source = Hosted::start(&[]);
+    let node = Node::start();
     fill(&source.node, 1_500, &["RPUSH list #@"]);
     source.filter().race = Some(("LRANGE", "LMOVE list list LEFT RIGHT"));
     let file = node.write("busy.resp", b"");

@@ -41,11 +41,13 @@ pub(super) struct Filter {
 impl Hosted {
     /// It has no PSYNC, no PSUBSCRIBE, and only memory and evictions in INFO.
     pub(super) fn start(hidden: &[&'static str]) -> Self {
-        let (node, (listener, address)) = (Node::start(), listen());
+        let node = Node::start();
+        let (listener, address) = listen();
         let hidden = [hidden, &["PSYNC", "PSUBSCRIBE", "CONFIG", "CLUSTER", "BACKUP"]].concat();
         let filter =
             Arc::new(Mutex::new(Filter { hidden, free_bytes: FREE_BYTES, ..Filter::default() }));
-        let (shared, behind) = (Arc::clone(&filter), node.0.address(0));
+        let shared = Arc::clone(&filter);
+        let behind = node.0.address(0);
         spawn(move || {
             for client in listener.incoming().flatten() {
                 let filter = Arc::clone(&shared);
@@ -65,7 +67,8 @@ fn serve(mut client: TcpStream, node: &TcpStream, filter: &Mutex<Filter>) -> io:
     client.set_nodelay(true)?;
     loop {
         receive(&client, &mut arrived)?;
-        let (mut filter, mut replies) = (filter.lock().expect("no thread panics"), Vec::new());
+        let mut filter = filter.lock().expect("no thread panics");
+        let mut replies = Vec::new();
         while let Some((command, used)) = Answer::parse(&arrived)? {
             let line = elements(command).expect("a command has words").join(&b' ');
             let bytes: Vec<_> = arrived.drain(..used).collect();

@@ -63,7 +63,8 @@ fn a_refused_document_leaves_the_older_key() {
 
 #[test]
 fn a_follower_stops_at_a_write_that_misses_its_path() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let follower = Tool::start(&node, &["follow", &primary.address]);
     let stream = arrays(&["JSON.MSET order $.n 2 order $.x.y 1"]);
     let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &stream]);
@@ -103,7 +104,8 @@ fn the_largest_document_fits_into_one_command_of_a_backup() {
 
 #[test]
 fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
-    let (primary, node) = (Primary::start(), Node::start());
+    let primary = Primary::start();
+    let node = Node::start();
     let follower = Tool::start(&node, &["follow", &primary.address]);
     let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(4, ORDER))]);
     follower.says("follow --scan");
@@ -131,7 +133,8 @@ fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
 
 #[test]
 fn a_scan_follows_the_changes_of_documents() {
-    let (source, node) = (Node::start(), Node::start());
+    let source = Node::start();
+    let node = Node::start();
     source.ask("config set notify-keyspace-events EA");
     source.load(&source.write("dump.rdb", &rdb(3, ORDER)), true, "");
     let follower = Tool::start(&node, &["follow", "--scan", &source.0.url(0)]);
@@ -144,7 +147,8 @@ fn a_scan_follows_the_changes_of_documents() {
 
 #[test]
 fn scans_read_documents_of_a_later_encoding_as_text() {
-    let (source, node) = (Hosted::start(&[]), Node::start());
+    let source = Hosted::start(&[]);
+    let node = Node::start();
     source.node.load(&node.write("dump.rdb", &rdb(3, ORDER)), true, "");
     let mut payload = vec![MODULE];
     put_length(&mut payload, ModuleId::new("ReJSON-RL", 4).number());
@@ -161,7 +165,8 @@ fn scans_read_documents_of_a_later_encoding_as_text() {
     follower.says("has scanned");
     Tool::start(&node, &["compare", &source.address]).ends(true, "Keys: 1.");
 
-    let (backup, loaded) = (node.write("backup.rdb", b""), Node::start());
+    let backup = node.write("backup.rdb", b"");
+    let loaded = Node::start();
     let mut save = Command::new(binary());
     save.args(["cli", "-p", source.address.trim_start_matches("127.0.0.1:"), "--save"]);
     let saved = save.arg(&backup).output().unwrap();
@@ -175,7 +180,8 @@ fn scans_read_documents_of_a_later_encoding_as_text() {
 
 #[test]
 fn compare_ignores_how_a_server_writes_a_document() {
-    let (source, target) = (Node::start(), Node::start());
+    let source = Node::start();
+    let target = Node::start();
     for (one, other, is_same) in [
         (r#"{"a":1,"b":{"c":2,"d":3}}"#, r#"{"b":{"d":3,"c":2},"a":1}"#, true),
         ("[2,0,100,17000000000]", "[2.0,-0.0,1e2,1.7e10]", true),

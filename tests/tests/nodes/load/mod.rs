@@ -79,7 +79,8 @@ fn arrays(lines: &[&str]) -> Vec<u8> {
 
 #[test]
 fn a_damaged_backup_changes_no_key() {
-    let (source, target) = (Node::start(), Node::start());
+    let source = Node::start();
+    let target = Node::start();
     source.load(&file("redis-6.2.rdb"), true, "Keys: 10.");
     source.ask("acl setuser ann on >secret ~* +get");
     source.ask("config set notify-keyspace-events KA");
@@ -87,7 +88,8 @@ fn a_damaged_backup_changes_no_key() {
     assert!(source.cli(&["--save", &path.to_string_lossy()]).1);
     let backup = fs::read(&path).expect("it is saved");
     for step in 0..100 {
-        let (at, mut changed) = (step * backup.len() / 100, backup.clone());
+        let at = step * backup.len() / 100;
+        let mut changed = backup.clone();
         changed[at] ^= 1 << (step % 8);
         for damaged in [&backup[..at.max(1)], &changed] {
             target.load(&target.write("damaged", damaged), false, "no key was changed");

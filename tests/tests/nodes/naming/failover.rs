@@ -106,7 +106,8 @@ fn all_tools_work_while_the_first_node_is_down() {
     let fakes = Fakes::default();
     let line = format!("cli -u redis://secret@{},{} PING", all[2], fakes.start("other", AGREES));
     let heard = until("the node is skipped", || {
-        let (ended, heard) = (run(&line, ""), fakes.heard());
+        let ended = run(&line, "");
+        let heard = fakes.heard();
         ended.errors.contains("cut off").then_some(heard)
     });
     assert_eq!(heard, "other AUTH secret, other PING");

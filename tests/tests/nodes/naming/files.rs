@@ -6,7 +6,8 @@ use super::{AGREES, Fakes, run, write};
 
 #[test]
 fn a_connection_file_is_read_as_editors_save_it() {
-    let (fakes, place) = (Fakes::default(), Cluster::empty(None));
+    let fakes = Fakes::default();
+    let place = Cluster::empty(None);
     let a = fakes.start("a", AGREES);
     let text = format!("# Köln\r\naddresses = [\" {a} \"]\r\nuser = ''\r\npassword = 'ö \"#'\r\n");
     let utf16 = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -19,7 +20,8 @@ fn a_connection_file_is_read_as_editors_save_it() {
 
 #[test]
 fn a_fault_is_named_in_one_line_without_the_password() {
-    let (fakes, place) = (Fakes::default(), Cluster::empty(None));
+    let fakes = Fakes::default();
+    let place = Cluster::empty(None);
     let a = fakes.start("a", AGREES);
     let check = |line: &str, code, text: &str| {
         let ended = run(line, "");

@@ -61,7 +61,8 @@ const AGREES: Replies =
 impl Fakes {
     fn start(&self, name: &'static str, replies: Replies) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, heard) = (listener.local_addr().unwrap(), Arc::clone(&self.0));
+        let address = listener.local_addr().unwrap();
+        let heard = Arc::clone(&self.0);
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let heard = Arc::clone(&heard);
@@ -86,7 +87,8 @@ impl Fakes {
 }
 
 fn next_command(stream: &mut TcpStream) -> Option<String> {
-    let (mut bytes, mut byte) = (Vec::new(), [0]);
+    let mut bytes = Vec::new();
+    let mut byte = [0];
     loop {
         stream.read_exact(&mut byte).ok()?;
         bytes.extend(byte);

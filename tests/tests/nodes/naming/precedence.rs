@@ -6,7 +6,8 @@ use super::{AGREES, Fakes, run, write};
 
 #[test]
 fn flags_win_over_a_url_or_file_which_wins_over_the_password_variable() {
-    let (fakes, place) = (Fakes::default(), Cluster::empty(None));
+    let fakes = Fakes::default();
+    let place = Cluster::empty(None);
     let [a, b, c] = ["a", "b", "c"].map(|name| fakes.start(name, AGREES));
     let bare = format!("addresses = [\"{a}\", \"{b}\"]\n");
     let file = write(&place, "file", format!("{bare}password = \"filed\""));
@@ -58,7 +59,8 @@ fn flags_win_over_a_url_or_file_which_wins_over_the_password_variable() {
 
 #[test]
 fn a_node_and_its_health_check_take_no_notice_of_the_variable() {
-    let (fakes, cluster) = (Fakes::default(), Cluster::start(1, &[]));
+    let fakes = Fakes::default();
+    let cluster = Cluster::start(1, &[]);
     let variable = format!("DRIFTLESS_URL=redis://{}", fakes.start("a", AGREES));
     let checked = run(&format!("{variable} serve --check"), "");
     assert_eq!((checked.code, &*checked.errors), (Some(0), ""));

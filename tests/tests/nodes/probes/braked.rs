@@ -53,7 +53,8 @@ impl Braked {
         let mut more = ExtraFlags::default();
         more.io_threads = Some(io_threads);
         let extras = Extras::check(&more).unwrap();
-        let (reads, syncs) = (Arc::<Brake>::default(), Arc::<Brake>::default());
+        let reads = Arc::<Brake>::default();
+        let syncs = Arc::<Brake>::default();
         reads.apply();
         let disks = BrakedDisks {
             claim: Claim::new(&settings),
@@ -160,7 +161,8 @@ impl Disk for BrakedDisk {
     }
 
     fn begin_sync(&mut self, file: FileId) -> io::Result<Box<dyn FnOnce() -> io::Result<()>>> {
-        let (sync, brake) = (self.disk.begin_sync(file)?, self.syncs.clone());
+        let sync = self.disk.begin_sync(file)?;
+        let brake = self.syncs.clone();
         Ok(Box::new(move || {
             brake.pass();
             sync()

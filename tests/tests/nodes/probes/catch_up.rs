@@ -14,7 +14,8 @@ use crate::connections::client::Client;
 /// Stores 3 MB, and lets them move for seconds.
 fn fill(cluster: &Cluster) {
     ring::settled(cluster, 1);
-    let (mut client, value) = (Client::connect(cluster.address(0)), "x".repeat(50_000));
+    let mut client = Client::connect(cluster.address(0));
+    let value = "x".repeat(50_000);
     (0..60).for_each(|key| assert_eq!(client.ask(&format!("SET {key} {value}")), "OK"));
     ring::change(cluster, &["set", "move-mb", "1"]);
 }

@@ -148,7 +148,8 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
     let mut waiting = Vec::new();
     for (number, (address, write, done)) in doors.into_iter().enumerate() {
         sent(address, &write("closed")).shutdown(Shutdown::Both).unwrap();
-        let (mut stream, mut refusal) = (sent(address, &write("closed")), String::new());
+        let mut stream = sent(address, &write("closed"));
+        let mut refusal = String::new();
         stream.shutdown(Shutdown::Write).unwrap();
         stream.read_to_string(&mut refusal).unwrap();
         assert!(refusal.contains("LOADING"), "{refusal}");
@@ -159,7 +160,8 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
     waiting.push((harmless, "+PONG"));
     runtime().block_on(async {
         let channel = channel(cluster.grpc_address(0)).await;
-        let (mut kv, mut health) = (KvClient::new(channel.clone()), HealthClient::new(channel));
+        let mut kv = KvClient::new(channel.clone());
+        let mut health = HealthClient::new(channel);
         let given_up =
             tokio::time::timeout(Duration::from_millis(100), kv.set(set_request("closed")));
         given_up.await.expect_err("it waits");

@@ -185,7 +185,8 @@ fn ask(mut stream: impl Read + Write, commands: &str) -> String {
 }
 
 fn receive(stream: &mut impl Read) -> Option<Answer> {
-    let (mut bytes, mut piece) = (Vec::new(), [0; 4096]);
+    let mut bytes = Vec::new();
+    let mut piece = [0; 4096];
     loop {
         let count = stream.read(&mut piece).ok().filter(|count| *count > 0)?;
         bytes.extend(&piece[..count]);

@@ -114,7 +114,8 @@ fn a_migration_without_all_directories_names_the_commands() {
 fn cluster_start_finds_and_migrates_the_first_cluster() {
     let unpacked = Unpacked::new("0c079ce/three-nodes", &[]);
     // The stored ports are the usual ones, which may be in use.
-    let (file, first) = (unpacked.0.join("data/cluster.toml"), ports_in_a_row(3));
+    let file = unpacked.0.join("data/cluster.toml");
+    let first = ports_in_a_row(3);
     let mut text = fs::read_to_string(&file).expect("the archive has this file");
     for at in 0..3 {
         let port = first + at;
@@ -227,7 +228,8 @@ fn run(folder: &Path, arguments: &[&str]) -> (String, i32) {
 }
 
 fn load(cluster: &Cluster, backup: &Path) {
-    let (port, backup) = (cluster.address(0).port().to_string(), backup.display().to_string());
+    let port = cluster.address(0).port().to_string();
+    let backup = backup.display().to_string();
     let (said, code) = run(&root(), &["cli", "-p", &port, "--load", &backup]);
     assert_eq!(code, 0, "{said}");
 }
@@ -326,7 +328,8 @@ fn keys(cluster: &Cluster, at: usize) -> String {
 
 fn keys_at(url: &str) -> String {
     let read = || -> RedisResult<String> {
-        let (mut connection, mut lines) = (connect(url)?, Vec::new());
+        let mut connection = connect(url)?;
+        let mut lines = Vec::new();
         for keyspace in 0..KEYSPACES {
             cmd("SELECT").arg(keyspace).exec(&mut connection)?;
             for key in connection.keys::<_, BTreeSet<Vec<u8>>>("*")? {

@@ -14,7 +14,8 @@ const ROWS: usize = 3_000;
 #[test]
 fn a_large_key_opens_with_its_length_and_first_page() {
     let cluster = Cluster::start(1, &["--partitions=4", "--eventual=8", "--patience-ms=30s"]);
-    let (http, url) = (cluster.http_address(0), cluster.url(0));
+    let http = cluster.http_address(0);
+    let url = cluster.url(0);
     let client = &mut connect(&url).unwrap();
     until("the node serves", || cmd("SET").arg("..").arg(b"\xff<b>").exec(client).ok());
     each_type_opens(http, &url);

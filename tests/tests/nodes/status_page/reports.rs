@@ -45,7 +45,8 @@ fn errors_are_merged(cluster: &Cluster, clients: &mut [Connection; 3]) {
         let found = report["errors"].as_array().unwrap().iter().find(|it| it["code"] == code);
         found.unwrap_or_else(|| panic!("{report}"))
     };
-    let (script, wrong) = (of_code("BROKEN"), of_code("WRONGTYPE"));
+    let script = of_code("BROKEN");
+    let wrong = of_code("WRONGTYPE");
     assert!(script["text"]["percent"].as_str().unwrap().starts_with("BROKEN%20%3Cb%3E%FF"));
     assert_eq!(script["nodes"], json!(["node-3"]));
     assert_eq!([&wrong["command"], &wrong["count"]], [&json!("llen"), &json!(3)]);

@@ -40,7 +40,8 @@ fn for_localhost(authority: &Authority) -> Pair {
 
 #[test]
 fn status_and_restore_work_whichever_node_answers() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let flags = arguments(&place, &authority, &for_localhost(&authority));
     // Each node has keys that no other one has.
     let cluster = start(3, &flags, &["--partitions=6", "--replication-factor=1", "--password=pw"]);
@@ -63,10 +64,12 @@ fn status_and_restore_work_whichever_node_answers() {
 
 #[test]
 fn the_redis_port_gives_tools_no_other_paths_and_no_files_without_a_login() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let flags = arguments(&place, &authority, &authority.node());
     let cluster = start(2, &flags, &["--password=pw"]);
-    let (address, as_tool) = (cluster.address(0), config(&authority, None, "driftless-http"));
+    let address = cluster.address(0);
+    let as_tool = config(&authority, None, "driftless-http");
     let status = |path| http(address, &as_tool, path, "\n");
     until("the node serves", || status("/health/ready").contains(" 200 ").then_some(()));
     for (path, code) in [

@@ -19,7 +19,8 @@ fn replies_to(requests: &str, address: SocketAddr, authority: &Authority) -> Str
 #[test]
 fn replies_follow_the_end_of_the_commands() {
     for threads in IO_THREADS {
-        let (place, authority) = (Place::new(), Authority::new("ours"));
+        let place = Place::new();
+        let authority = Authority::new("ours");
         let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[threads]);
         let replies = replies_to("INCR n\r\nINCR n\r\nINCR n", cluster.address(0), &authority);
         assert_eq!(replies, ":1\r\n:2\r\n", "{threads}");
@@ -28,7 +29,8 @@ fn replies_follow_the_end_of_the_commands() {
 
 #[test]
 fn lines_and_http_get_their_replies_and_a_truncated_line_does_not_run() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[]);
     // A socket does not take this value in one write.
     let value = "v".repeat(1 << 20);
@@ -37,7 +39,8 @@ fn lines_and_http_get_their_replies_and_a_truncated_line_does_not_run() {
     let replies = replies_to(&lines, cluster.lines_address(0), &authority);
     assert_eq!([replies.lines().count(), replies.matches(&value).count()], [2, 1]);
 
-    let (body, head) = (r#"{"key":"b","value":1}"#, "HTTP/1.1\r\nhost: localhost\r\n");
+    let body = r#"{"key":"b","value":1}"#;
+    let head = "HTTP/1.1\r\nhost: localhost\r\n";
     let content = format!("content-type: application/json\r\ncontent-length: {}", body.len());
     let requests = format!("POST /put {head}{content}\r\n\r\n{body}GET /get/a {head}\r\n");
     let replies = replies_to(&requests, cluster.http_address(0), &authority);

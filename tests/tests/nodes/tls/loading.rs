@@ -11,9 +11,11 @@ use crate::probes::braked::Braked;
 
 #[test]
 fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
-    let (mut cluster, plain) = (start(1, &arguments, &[]), config(&authority, None, ""));
+    let mut cluster = start(1, &arguments, &[]);
+    let plain = config(&authority, None, "");
     let ok = Answer::Simple("OK".to_owned());
     assert_eq!(redis(&mut connect(cluster.address(0), &plain).unwrap(), &["SET", "a", "1"]), ok);
     let flags = Flags {

@@ -7,14 +7,18 @@ use crate::naming::run;
 
 #[test]
 fn a_connection_file_holds_or_names_its_certificates() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
     let cluster = start(1, &arguments, &["--tls-clients", "require"]);
-    let (elsewhere, other) = (Place::new(), Authority::new("other"));
+    let elsewhere = Place::new();
+    let other = Authority::new("other");
     let stranger = start(1, &super::arguments(&elsewhere, &other, &other.node()), &[]);
-    let (ours, theirs) = (cluster.address(0), stranger.address(0));
+    let ours = cluster.address(0);
+    let theirs = stranger.address(0);
     let client = authority.client();
-    let (cert, key) = (place.write("me.pem", &client.cert), place.write("me.key", &client.key));
+    let cert = place.write("me.pem", &client.cert);
+    let key = place.write("me.key", &client.key);
     let ca = place.0.join("ca.pem").display().to_string();
 
     let addresses = format!("addresses = [\"{theirs}\", \"{ours}\"]\n");

@@ -7,16 +7,19 @@ use crate::redis_cli::Shell;
 
 #[test]
 fn redis_cli_checks_the_authority_but_not_the_name() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
     let cluster = start(1, &arguments, &["--tls-clients", "require"]);
     let client = authority.client();
-    let (cert, key) = (place.write("own.pem", &client.cert), place.write("own.key", &client.key));
+    let cert = place.write("own.pem", &client.cert);
+    let key = place.write("own.key", &client.key);
     let own = format!("--cert {cert} --key {key}");
     let ours = format!("--cacert {}", place.write("ours.pem", &authority.pem));
     let theirs = format!("--cacert {}", place.write("theirs.pem", &Authority::new("theirs").pem));
     let shell = Shell::at(&cluster);
-    let (accepted, refused) = (r"out PONG\n | exit 0", "exit 1");
+    let accepted = r"out PONG\n | exit 0";
+    let refused = "exit 1";
     shell.check(&[
         (&format!("cli --tls {ours} {own} ping"), accepted),
         (&format!("cli --tls {ours} {own} --sni elsewhere ping"), accepted),
@@ -45,8 +48,10 @@ pub(super) fn self_signed() -> Pair {
 
 #[test]
 fn redis_cli_accepts_the_self_signed_certificate_that_it_is_given() {
-    let (place, own) = (Place::new(), self_signed());
-    let (cert, key) = (place.write("cert.pem", &own.cert), place.write("key.pem", &own.key));
+    let place = Place::new();
+    let own = self_signed();
+    let cert = place.write("cert.pem", &own.cert);
+    let key = place.write("key.pem", &own.key);
     let other = place.write("other.pem", &self_signed().cert);
     let cluster = start(1, &[], &["--tls-doors", "--tls-cert", &cert, "--tls-key", &key]);
     Shell::at(&cluster).check(&[

@@ -25,7 +25,8 @@ i4Z/e2V2amLNlDDAU6eGibablgtr8J7tbL+2ms6bBg==
 
 #[test]
 fn a_tls_port_beside_a_plain_one_asks_for_certificates_by_default() {
-    let (dir, authority) = (Dir::new(), Authority::new("ours"));
+    let dir = Dir::new();
+    let authority = Authority::new("ours");
     let own = authority.node();
     dir.write("cert.pem", own.cert);
     dir.write("key.pem", own.key);
@@ -44,7 +45,8 @@ fn a_tls_port_beside_a_plain_one_asks_for_certificates_by_default() {
     let mut stream = connect(at(port), &known).expect("the port is open");
     assert_eq!(redis(&mut stream, &["GET", "a"]), Answer::Bulk(b"1".to_vec()));
     assert!(is_refused(at(port), &anonymous) && is_refused(at(port), &foreign));
-    let (mut plain, mut said) = (TcpStream::connect(at(port)).expect("it is open"), Vec::new());
+    let mut plain = TcpStream::connect(at(port)).expect("it is open");
+    let mut said = Vec::new();
     plain.write_all(b"PING\r\n").expect("the system takes a few bytes");
     // The close may arrive as a reset.
     let _ = plain.read_to_end(&mut said);
@@ -88,7 +90,9 @@ fn ping(dir: &Dir, port: u16, flags: &str) -> String {
 
 #[test]
 fn one_self_signed_certificate_serves_as_server_authority_and_client() {
-    let (dir, port, pair) = (Dir::new(), free_port(), self_signed());
+    let dir = Dir::new();
+    let port = free_port();
+    let pair = self_signed();
     let key = KeyPair::generate().expect("a key can be made");
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -96,7 +100,8 @@ fn one_self_signed_certificate_serves_as_server_authority_and_client() {
     let cert = params.self_signed(&key).expect("it signs itself").pem();
     dir.write("ca.crt", format!("{}{cert}", pair.cert));
     let expired = write_pair(&dir, "expired", &Pair { cert, key: key.serialize_pem() });
-    let (own, other) = (write_pair(&dir, "own", &pair), write_pair(&dir, "other", &self_signed()));
+    let own = write_pair(&dir, "own", &pair);
+    let other = write_pair(&dir, "other", &self_signed());
     let _server = dir.start(&tls_line(port, "--tls-ca-cert-file ca.crt"));
     assert_eq!(ping(&dir, port, &format!("--cacert own.crt {own}")), "PONG\n");
     for refused in [other, expired] {
@@ -107,7 +112,8 @@ fn one_self_signed_certificate_serves_as_server_authority_and_client() {
 #[test]
 fn a_certificate_of_version_1_can_be_shown_and_its_refusal_names_the_remedy() {
     const REMEDY: &str = "X.509 version 1, which Driftless cannot verify: sign it again";
-    let (dir, port) = (Dir::new(), free_port());
+    let dir = Dir::new();
+    let port = free_port();
     let own = write_pair(&dir, "own", &version_1());
     let server = dir.start(&tls_line(port, "--tls-auth-clients no"));
     assert_eq!(ping(&dir, port, &format!("--insecure {own}")), "PONG\n");

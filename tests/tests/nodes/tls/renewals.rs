@@ -24,8 +24,10 @@ fn is_healthy(cluster: &Cluster, at: usize, flags: &[String]) -> bool {
 
 #[test]
 fn a_certificate_for_servers_only_is_refused() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
-    let (old, new) = (authority.node(), authority.sign(&BOTH[..1], 4_000));
+    let place = Place::new();
+    let authority = Authority::new("ours");
+    let old = authority.node();
+    let new = authority.sign(&BOTH[..1], 4_000);
     let flags = arguments(&place, &authority, &old);
     let mut cluster = start(2, &flags, &[]);
     place.write("cert.pem", &new.cert);
@@ -39,15 +41,18 @@ fn a_certificate_for_servers_only_is_refused() {
 
 #[test]
 fn an_authority_that_another_node_lacks_is_reported() {
-    let (here, there) = (Place::new(), Place::new());
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let here = Place::new();
+    let there = Place::new();
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let flags = arguments(&here, &old, &old.node());
     let mut cluster = start(1, &flags, &[]);
     let others = arguments(&there, &old, &old.node());
     cluster.join(&others.iter().map(String::as_str).collect::<Vec<_>>());
     until("it has joined", || is_healthy(&cluster, 1, &others).then_some(()));
 
-    let (both, renewed) = (format!("{}{}", old.pem, new.pem), new.node());
+    let both = format!("{}{}", old.pem, new.pem);
+    let renewed = new.node();
     reload(&cluster, 1, "the certificates do not fit", || {
         there.write("ca.pem", &both);
         there.write("cert.pem", &renewed.cert);
@@ -60,8 +65,10 @@ fn an_authority_that_another_node_lacks_is_reported() {
 
 #[test]
 fn a_new_node_says_which_certificate_is_refused() {
-    let (here, there) = (Place::new(), Place::new());
-    let (ours, other) = (Authority::new("ours"), Authority::new("other"));
+    let here = Place::new();
+    let there = Place::new();
+    let ours = Authority::new("ours");
+    let other = Authority::new("other");
     let mut cluster = start(1, &arguments(&here, &ours, &ours.node()), &[]);
     let peer = cluster.nodes_address(0).to_string();
     let both = format!("{}{}", ours.pem, other.pem);

@@ -25,7 +25,8 @@ fn lasting(authority: &Authority, days: u64) -> Pair {
 
 #[test]
 fn a_certificate_is_noted_in_its_last_two_weeks() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let cluster = start(2, &arguments(&place, &authority, &lasting(&authority, 13)), &[]);
     let ca = place.0.join("ca.pem").display().to_string();
     let status = || tool(cluster.address(0), &["status", "--tls", "--cacert", &ca]);
@@ -40,11 +41,13 @@ fn a_certificate_is_noted_in_its_last_two_weeks() {
 
 #[test]
 fn a_node_with_other_tls_settings_is_noted_and_still_reports() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let flags = arguments(&place, &authority, &authority.node());
     let mut cluster = start(2, &flags, &["--password=right"]);
     let ca = place.0.join("ca.pem").display().to_string();
-    let (secure, plain) = (cluster.address(0), cluster.address(1));
+    let secure = cluster.address(0);
+    let plain = cluster.address(1);
     let status = || tool(secure, &["status", "--tls", "--cacert", &ca, "--password=right"]);
     let (_, said) = until("there is no problem", || Some(status()).filter(|it| it.0 == 0));
     assert!(!said.contains("differ"), "{said}");
@@ -74,14 +77,17 @@ fn a_node_with_other_tls_settings_is_noted_and_still_reports() {
 
 #[test]
 fn a_full_node_refuses_clients_but_not_tools() {
-    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let place = Place::new();
+    let authority = Authority::new("ours");
     let flags = arguments(&place, &authority, &authority.node());
     let cluster = start(1, &flags, &["--max-clients=2", "--engines=1", "--password=right"]);
-    let (address, ca) = (cluster.address(0), place.0.join("ca.pem").display().to_string());
+    let address = cluster.address(0);
+    let ca = place.0.join("ca.pem").display().to_string();
     let status = || tool(address, &["status", "--tls", "--cacert", &ca, "--password=right"]);
     until("there is no problem", || (status().0 == 0).then_some(()));
 
-    let (config, login) = (config(&authority, None, ""), ["AUTH", "right"]);
+    let config = config(&authority, None, "");
+    let login = ["AUTH", "right"];
     let ok = Answer::Simple("OK".to_owned());
     let mut clients = Vec::new();
     for _ in 0..2 {

@@ -260,7 +260,8 @@ fn each_pod_is_a_node_of_one_cluster() {
     let spec = &set["spec"];
     let pod = &spec["template"]["spec"];
     let container = &pod["containers"][0];
-    let (first, count) = (number(&spec["ordinals"]["start"]), number(&spec["replicas"]));
+    let first = number(&spec["ordinals"]["start"]);
+    let count = number(&spec["replicas"]);
     // Kubernetes would set DRIFTLESS_PORT to the address of the Service `driftless`.
     assert_eq!(pod["enableServiceLinks"], false);
     assert_eq!(spec["podManagementPolicy"], "Parallel");
@@ -280,7 +281,8 @@ fn each_pod_is_a_node_of_one_cluster() {
         assert_eq!(settings["password"], "(set)");
         assert_eq!(ports(&settings), named);
         let peer = |ordinal: u64| {
-            let (name, service) = (text(&set["metadata"]["name"]), text(&spec["serviceName"]));
+            let name = text(&set["metadata"]["name"]);
+            let service = text(&spec["serviceName"]);
             format!("{name}-{ordinal}.{service}:{}", settings["gossip-port"])
         };
         let peers: Vec<_> = (first..first + count).map(peer).collect();

@@ -53,7 +53,8 @@ fn a_door_opens_once_another_program_has_freed_its_port() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut holder = TcpStream::connect(server.local_addr().unwrap()).unwrap();
     let held = holder.local_addr().unwrap();
-    let (grpc, gossip) = (held.port().to_string(), free_port().to_string());
+    let grpc = held.port().to_string();
+    let gossip = free_port().to_string();
     let mut node = Node::start("held-port", &["--grpc-port", &grpc, "--gossip-port", &gossip]);
     node.wait_until_ready("127.0.0.1");
     assert!(TcpStream::connect(held).is_err(), "the port is still held");

@@ -48,7 +48,8 @@ impl Admission {
         let is = |name: &str| words[0].eq_ignore_ascii_case(name.as_bytes());
         let selected = replay::selected(words);
         if !self.has_begun && !is("FUNCTION") && !is("SCRIPT") {
-            (self.has_begun, self.replaced) = (true, selected.filter(|_| self.keyspace > 0));
+            self.has_begun = true;
+            self.replaced = selected.filter(|_| self.keyspace > 0);
         }
         if self.replaced.is_some() {
             if selected == self.replaced {

@@ -49,7 +49,8 @@ impl LargeKeys {
     ) -> Option<Vec<Words>> {
         if let [b"DEL", name] | [b"SET", name, _] | [b"SET", name, _, b"PXAT", _] = words {
             self.end_key();
-            let (keyspace, name) = (self.keyspace, name.to_vec());
+            let keyspace = self.keyspace;
+            let name = name.to_vec();
             self.current = Some(Built { keyspace, name, ..Built::default() });
         } else if words[0] == b"SET" {
             self.end_key();

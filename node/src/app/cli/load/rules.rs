@@ -23,7 +23,8 @@ pub(super) fn check(contents: &Contents) -> io::Result<()> {
         };
         outcome.map_err(|why| {
             let hint = contents.keys.map(|_| " (--keys-only leaves the users out)");
-            let (name, hint) = (user.name.escape_ascii(), hint.unwrap_or_default());
+            let name = user.name.escape_ascii();
+            let hint = hint.unwrap_or_default();
             io::Error::other(format!("{}, user \"{name}\": {why}{hint}", user.place))
         })?;
     }

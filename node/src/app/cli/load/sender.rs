@@ -137,7 +137,8 @@ impl Sender {
         }
         if self.is_unsure && !self.is_in_transaction {
             let (answered, answer) = channel();
-            (self.window.answered, self.is_unsure) = (Some(answered), false);
+            self.window.answered = Some(answered);
+            self.is_unsure = false;
             self.flush()?;
             return answer.recv().map_err(|_| stopped());
         }

@@ -116,7 +116,8 @@ impl Tally {
             self.done += 1;
             return Ok(());
         };
-        (self.failed, self.shown) = (self.failed + 1, self.shown + 1);
+        self.failed += 1;
+        self.shown += 1;
         self.was_full |= problem.starts_with("OOM ");
         if self.shown <= MOST_SHOWN {
             let advice = if problem.ends_with("invalid bulk length") { TOO_LARGE } else { "" };

@@ -93,7 +93,8 @@ fn ask(
         });
         let (batch, later) = parts.split_at(fits.count().max(1));
         let commands = batch.iter().flat_map(|part| {
-            let (key, count) = (&entries[part.entry].key[..], part.names.len().to_string());
+            let key = &entries[part.entry].key[..];
+            let count = part.names.len().to_string();
             let names = || part.names.iter().cloned();
             let values = [b"HMGET", key].map(<[u8]>::to_vec).into_iter().chain(names());
             let deadlines = [b"HPEXPIRETIME", key, b"FIELDS", count.as_bytes()];

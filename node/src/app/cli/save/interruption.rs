@@ -22,7 +22,8 @@ pub(super) struct Interruption(Arc<AtomicBool>);
 impl Interruption {
     pub(super) fn watch() -> io::Result<Self> {
         let has_come = Arc::<AtomicBool>::default();
-        let (shared, (ready, is_ready)) = (Arc::clone(&has_come), channel());
+        let shared = Arc::clone(&has_come);
+        let (ready, is_ready) = channel();
         net::run_on_thread("signals".to_owned(), async move {
             // The first poll installs the handlers.
             let (signal, _) = tokio::join!(signals::stop_or_hangup(), async { ready.send(()) });

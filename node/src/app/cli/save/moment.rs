@@ -47,7 +47,8 @@ pub(super) fn save(
             return writer.remark("each key was saved at a moment of its own").map(|()| false);
         }
     }
-    let (mut moment, mut keys) = (Moment::begin(answer, writer)?, 0);
+    let mut moment = Moment::begin(answer, writer)?;
+    let mut keys = 0;
     if let Some(remark) = moment.remark() {
         progress.say(&format!("Note: {remark}"));
     }

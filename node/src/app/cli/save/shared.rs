@@ -43,8 +43,8 @@ pub(super) fn save_users_and_settings(
         let answer = ask(connection, command, what, writer, progress)?;
         answer.map_or(Some(Vec::new()), elements).ok_or_else(unexpected)
     };
-    let (users, settings) =
-        (list(&["ACL", "LIST"], "users")?, list(&["CONFIG", "GET", EVENTS], "settings")?);
+    let users = list(&["ACL", "LIST"], "users")?;
+    let settings = list(&["CONFIG", "GET", EVENTS], "settings")?;
     for line in &users {
         let words: Vec<&[u8]> = line.splitn(3, |byte| *byte == b' ').collect();
         let [b"user", name, rules] = words[..] else { return Err(unexpected()) };

@@ -94,7 +94,8 @@ impl Copier for Applier {
     }
 
     fn progress(&self) -> Option<String> {
-        let (status, address) = (self.spool.status(), self.shard.address());
+        let status = self.spool.status();
+        let address = self.shard.address();
         if let Some(bytes) = status.snapshot_bytes {
             return Some(format!("{address}: receiving the snapshot, {}", HumanBytes(bytes)));
         }
@@ -113,7 +114,8 @@ impl Applier {
         beginning: Beginning,
         folder: &Path,
     ) -> io::Result<Self> {
-        let (shard, spool) = (source.shards[at].clone(), Arc::new(Spool::new(folder)?));
+        let shard = source.shards[at].clone();
+        let spool = Arc::new(Spool::new(folder)?);
         let applier = Self {
             source: source.address.clone(),
             shard: shard.clone(),
@@ -189,7 +191,9 @@ impl Applier {
     fn load(&mut self, snapshot: Snapshot, target: &mut Target) -> io::Result<()> {
         let Snapshot { mut input, keys, end } = snapshot;
         say!("{}: loads a snapshot of {keys} keys", self.shard.address());
-        (self.reached, self.keyspace, self.is_in_transaction) = (None, 0, false);
+        self.reached = None;
+        self.keyspace = 0;
+        self.is_in_transaction = false;
         (self.batch, self.unparsed) = Default::default();
         self.commit(target)?;
         let beginning = std::mem::replace(&mut self.beginning, Beginning::Resumed);
@@ -202,12 +206,14 @@ impl Applier {
         let progress = Progress::new("loading", Unit::Bytes(input.bytes()), "the target");
         input.load(&mut Loading(self, target), &|bytes| progress.advance(bytes))?;
         self.commit(target)?;
-        (self.reached, self.keyspace) = (Some((end.id, end.offset)), end.keyspace);
+        self.reached = Some((end.id, end.offset));
+        self.keyspace = end.keyspace;
         self.commit(target)
     }
 
     fn stream(&mut self, more: &[u8], arrived: i64, target: &mut Target) -> io::Result<()> {
-        let ((mut bytes, mut args), mut start) = (std::mem::take(&mut self.unparsed), 0);
+        let (mut bytes, mut args) = std::mem::take(&mut self.unparsed);
+        let mut start = 0;
         bytes.extend_from_slice(more);
         while start < bytes.len() {
             let rest = &bytes[start..];
@@ -256,7 +262,8 @@ impl Applier {
     }
 
     fn commit(&mut self, target: &mut Target) -> io::Result<()> {
-        let (writes, keyspace) = (std::mem::take(&mut self.batch).writes, self.keyspace);
+        let writes = std::mem::take(&mut self.batch).writes;
+        let keyspace = self.keyspace;
         let position = self.reached.clone().map(|(id, offset)| Position { id, offset, keyspace });
         target.commit(self.at, &writes, position.as_ref())?;
         self.writes += writes.iter().filter(|write| write.end.is_some()).count();

@@ -84,7 +84,8 @@ struct Feed<'a> {
 impl Feed<'_> {
     fn session(&mut self) -> io::Result<Infallible> {
         let contact = self.shard.contact()?;
-        let (address, mut connection) = (contact.address(), contact.connection);
+        let address = contact.address();
+        let mut connection = contact.connection;
         // A server that rejects these may still serve PSYNC.
         connection.call(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
         connection.call(&["REPLCONF", "version", VALKEY])?;
@@ -134,8 +135,10 @@ impl Feed<'_> {
             (_, Some(length)) => (&[][..], length.parse().map_err(|_| unexpected())?),
             _ => return Err(refusal(&header)),
         };
-        let (file, mut body) = (self.spool.create()?, link.take(most));
-        let (mut length, mut tail) = (0, Vec::new());
+        let file = self.spool.create()?;
+        let mut body = link.take(most);
+        let mut length = 0;
+        let mut tail = Vec::new();
         while length < most && (mark.is_empty() || tail != mark) {
             let bytes = body.fill_buf()?;
             let count = bytes.len();
@@ -164,10 +167,12 @@ fn stream(
 ) -> io::Result<Infallible> {
     let (Link::Plain(socket) | Link::Secured(_, socket)) = link.get_ref();
     socket.set_read_timeout(Some(ACK_EVERY))?;
-    let (mut heard, mut acknowledged) = (Instant::now(), None::<Instant>);
+    let mut heard = Instant::now();
+    let mut acknowledged = None::<Instant>;
     loop {
         let mut status = spool.status();
-        (status.is_connected, status.received) = (true, *offset);
+        status.is_connected = true;
+        status.received = *offset;
         drop(status);
         if acknowledged.is_none_or(|at| at.elapsed() >= ACK_EVERY) {
             acknowledged = Some(Instant::now());
@@ -180,7 +185,8 @@ fn stream(
                 let count = bytes.len();
                 spool.append(bytes)?;
                 link.consume(count);
-                (*offset, heard) = (*offset + count as u64, Instant::now());
+                *offset += count as u64;
+                heard = Instant::now();
             }
             Err(it) if it.kind() == io::ErrorKind::WouldBlock && heard.elapsed() < SILENCE => (),
             Err(error) => return Err(error),

@@ -75,7 +75,8 @@ pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<()
 
 fn with_source(target: &mut Target, source: &Source, old: &Checkpoint) -> io::Result<()> {
     check(old).and_then(|()| old.check_shards(source)).map_err(io::Error::other)?;
-    let (begun, before) = (Instant::now(), activity(source)?);
+    let begun = Instant::now();
+    let before = activity(source)?;
     if before.iter().any(Activity::is_hidden) {
         return without_counters(target, source);
     }
@@ -180,7 +181,8 @@ fn await_follower(target: &mut Target, source: &Source) -> io::Result<()> {
     if target.retry(|connection| Checkpoint::await_source(connection, source))? {
         return Ok(());
     }
-    let (followed, given) = (&target.checkpoint().source, &source.address);
+    let followed = &target.checkpoint().source;
+    let given = &source.address;
     if followed != given {
         return Err(io::Error::other(format!(
             "the target follows {followed}, and lacks the writes of {given}: check the address, and \

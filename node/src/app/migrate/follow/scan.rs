@@ -111,7 +111,8 @@ impl Copier for Scanner {
     }
 
     fn progress(&self) -> Option<String> {
-        let (address, copied) = (self.mirror.address(), self.mirror.written());
+        let address = self.mirror.address();
+        let copied = self.mirror.written();
         let scanning = if self.pass.is_some() { ", scanning" } else { "" };
         let waiting = self.notifications.waiting() + self.mirror.waiting();
         Some(format!("{address}: {copied} keys copied, {waiting} changed keys wait{scanning}"))
@@ -188,7 +189,8 @@ impl Repair {
         for (mirror, shard) in self.mirrors.iter_mut().zip(&source.shards) {
             let evictions = || Evictions::of(std::slice::from_ref(shard));
             let before = evictions()?;
-            let (mut pass, mut shown) = (Pass::new(Purpose::Verify), 0);
+            let mut pass = Pass::new(Purpose::Verify);
+            let mut shown = 0;
             while mirror.advance(&mut pass, target)? {
                 progress.advance(pass.scanned() - std::mem::replace(&mut shown, pass.scanned()));
             }

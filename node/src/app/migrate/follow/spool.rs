@@ -88,7 +88,8 @@ impl Spool {
     }
 
     pub(super) fn append(&self, bytes: &[u8]) -> io::Result<()> {
-        let (mut queue, now) = (self.queue(), driftless::clock::wall().0.cast_signed());
+        let mut queue = self.queue();
+        let now = driftless::clock::wall().0.cast_signed();
         loop {
             if let Some(Stored::Stream(file, unread)) = queue.back_mut()
                 && let Some((last, arrived)) = unread.back_mut().filter(|it| it.0.end < FILE_BYTES)
@@ -145,7 +146,8 @@ fn read(
         }
         let mut bytes = vec![0; length as usize];
         file.read_exact_at(&mut bytes, range.start)?;
-        (range.start, room) = (range.start + length, room - length);
+        range.start += length;
+        room -= length;
         pieces.push((bytes, *arrived));
     }
     let done = unread.iter().take_while(|it| it.0.is_empty()).count();

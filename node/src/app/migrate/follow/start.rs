@@ -40,7 +40,8 @@ impl<'a> Start<'a> {
         target: &mut Target,
     ) -> io::Result<Self> {
         target.check_settings()?;
-        let (old, marker) = (target.look()?, Marker::read(target)?);
+        let old = target.look()?;
+        let marker = Marker::read(target)?;
         let beginning = match old {
             None => target.check_empty().map(|()| Beginning::Empty)?,
             Some(_) if wanted.resync => Beginning::Resynced,

@@ -129,7 +129,8 @@ impl Target {
     ) -> io::Result<()> {
         while let Some(old) = self.retry(Checkpoint::read)? {
             let next = change(&old).map_err(io::Error::other)?;
-            (self.checkpoint, self.is_stored) = (old, true);
+            self.checkpoint = old;
+            self.is_stored = true;
             match self.transact(&[], next)? {
                 Fate::Applied(_) => return Ok(()),
                 Fate::Refused(why) => return Err(cannot_apply(&["SET", KEY], &why)),
@@ -141,7 +142,9 @@ impl Target {
 
     /// Begins a migration, without a write.
     pub(super) fn begin(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
-        (self.checkpoint, self.is_stored, self.has_begun) = (checkpoint, false, true);
+        self.checkpoint = checkpoint;
+        self.is_stored = false;
+        self.has_begun = true;
         self.check_empty()
     }
 
@@ -257,7 +260,8 @@ impl Target {
     fn transact(&mut self, writes: &[Write], mut next: Checkpoint) -> io::Result<Fate> {
         self.stamp.1 += 1;
         next.stamp = self.stamp;
-        let (base, json) = (self.base(), serde_json::to_vec(&next)?);
+        let base = self.base();
+        let json = serde_json::to_vec(&next)?;
         assert_ne!(base, Some(next.stamp), "each transaction changes the checkpoint");
         let fate = self.retry(|connection| {
             loop {
@@ -273,7 +277,8 @@ impl Target {
             }
         })?;
         if matches!(fate, Fate::Applied(_)) {
-            (self.checkpoint, self.is_stored) = (next, true);
+            self.checkpoint = next;
+            self.is_stored = true;
         }
         Ok(fate)
     }
@@ -289,7 +294,8 @@ fn fenced(found: Option<&Checkpoint>) -> io::Error {
 /// Sends one transaction. `None` if the watched checkpoint may have changed.
 fn exec(connection: &mut Connection, writes: &[Write], json: &[u8]) -> io::Result<Option<Fate>> {
     let numbers: Words = (0..KEYSPACES).map(|it| it.to_string().into_bytes()).collect();
-    let (key, mut selected) = (KEY.as_bytes(), 0);
+    let key = KEY.as_bytes();
+    let mut selected = 0;
     let (mut commands, mut places): (Vec<Vec<&[u8]>>, Vec<usize>) = Default::default();
     if writes.iter().any(|it| it.words[0].eq_ignore_ascii_case(b"SWAPDB")) {
         commands.push(vec![b"DEL", key]);

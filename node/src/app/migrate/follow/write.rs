@@ -114,7 +114,8 @@ impl Step {
 
 /// Checks all that does not depend on the stored keys.
 pub(super) fn check(words: &Words, slots: &Slots, most: usize) -> Result<Cost, String> {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &replay::borrowed(words));
     let spec = replay::check(&args, most)?;
     if !spec.has(WRITE) {
@@ -201,7 +202,8 @@ pub(super) fn is_skipped_by_replicas(error: &str) -> bool {
 
 /// The name and the keys of a command.
 pub(super) fn describe(Write { keyspace, words, .. }: &Write) -> String {
-    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &replay::borrowed(words));
     let keys = command::resolve(&args).into_iter().flat_map(|spec| spec.keys_in(&args));
     let keys = keys.take(SHOWN_KEYS).map(|(at, _)| format!("\"{}\"", shown(args.at(at))));

@@ -76,7 +76,8 @@ impl Tally {
         let mut prefixes: Vec<_> = self.by_prefix.iter().collect();
         prefixes.sort_by_key(|(_, estimate)| Reverse(estimate.reported().bytes));
         let prefixes = prefixes.into_iter().take(TOP).map(|(prefix, estimate)| {
-            let (Sum { keys, bytes }, sampled) = (estimate.reported(), estimate.measured.keys);
+            let Sum { keys, bytes } = estimate.reported();
+            let sampled = estimate.measured.keys;
             json!({"prefix": bytes_to_json(prefix), "keys": keys, "bytes": bytes, "sampled": sampled})
         });
         json!({

@@ -65,7 +65,8 @@ struct Target<'a> {
 
 impl<'a> Target<'a> {
     fn of(words: &[&'a [u8]]) -> Result<Self, String> {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, words);
         let name = String::from_utf8_lossy(words[0]);
         let spec = resolve(&args).map_err(|unresolved| match unresolved {

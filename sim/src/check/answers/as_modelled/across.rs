@@ -102,12 +102,14 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn is_explained_by(&mut self, batch: &[(PartitionId, &Finished)]) -> bool {
-        let (work, first) = (&self.reply.work, &self.logs[&batch[0].0]);
+        let work = &self.reply.work;
+        let first = &self.logs[&batch[0].0];
         let Some(partitioning) = &first.partitioning else { return false };
         let time = |it: &Finished| ((it.locks.now, it.states[0].skew), it.gap);
         let participants = batch.iter().map(|(id, it)| (*id, time(it))).collect();
         // A payload may be known to the model of one participant only.
-        let (across, dumps) = (Some(&participants), &Dumps::new());
+        let across = Some(&participants);
+        let dumps = &Dumps::new();
         let site = Site { across, dumps, version: Some(0), ..first.site(partitioning) };
         let is_locked = |place: &_| {
             batch.iter().any(|(id, it)| *id == site.home_of(place) && it.locks.cover(&place.1))
@@ -118,7 +120,8 @@ impl Search<'_> {
         let histories: Vec<_> = batch.iter().map(|(_, it)| history(it, work)).collect();
         let empty = self.without_keys(batch);
         for mut choice in 0..histories.iter().map(Vec::len).product::<usize>() {
-            let (mut union, mut rests) = (empty.clone(), Vec::new());
+            let mut union = empty.clone();
+            let mut rests = Vec::new();
             for history in &histories {
                 let rest = &history[choice % history.len()..];
                 choice /= history.len();
@@ -157,7 +160,8 @@ impl Search<'_> {
         {
             let partitioning = first.partitioning.as_ref().expect("it is the first of them");
             let homes = work.requests.iter().flat_map(|it| it.homes(partitioning));
-            let (mut union, mut participants) = (State::default(), Participants::new());
+            let mut union = State::default();
+            let mut participants = Participants::new();
             for (id, log) in homes.filter_map(|id| Some((id, self.logs.get(&id)?))) {
                 let earlier = &log.steps[..log.steps.partition_point(|step| step.0 <= *at)];
                 let Some((_, state)) = earlier.last() else { continue };
@@ -221,7 +225,8 @@ pub(super) fn run(
     // A step of SCAN needs only the partition of its cursor.
     homes.retain(|home| request.spec.name != "scan" || participants.contains_key(home));
     homes.extend(homes.is_empty().then_some(site.partition));
-    let (before, mut answers) = (union.clone(), Vec::new());
+    let before = union.clone();
+    let mut answers = Vec::new();
     for partition in homes {
         let Some(&((now, skew), gap)) = participants.get(&partition) else {
             // Wrong arguments need no key.

@@ -22,7 +22,8 @@ impl Audience {
     pub(super) fn decode(mut reader: Reader<'_>) -> Result<Self, Malformed> {
         let mut all = BTreeMap::new();
         while !reader.is_empty() {
-            let (hash, count) = (reader.u64()?, reader.u32()?);
+            let hash = reader.u64()?;
+            let count = reader.u32()?;
             let pattern = if hash >> 63 == 1 { Some(reader.short()?.to_vec()) } else { None };
             all.insert(hash, Subscribers { count, pattern });
         }

@@ -87,7 +87,8 @@ impl Way {
                 |row: &Vec<_>| rest.split_off(..row.len()).is_some_and(|it| is_row(row, it));
             return rows.iter().all(is_next) && rest.is_empty();
         };
-        let (width, mut unused) = (rows.first().map_or(1, Vec::len), Vec::from_iter(rows));
+        let width = rows.first().map_or(1, Vec::len);
+        let mut unused = Vec::from_iter(rows);
         got.len() == count * width
             && got.chunks(width).all(|got| {
                 let Some(at) = unused.iter().position(|row| is_row(row, got)) else { return false };

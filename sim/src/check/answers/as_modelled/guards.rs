@@ -21,7 +21,8 @@ impl Guard {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (key, rest) = bytes.split_first_chunk()?;
         let mut reader = Reader::new(rest);
-        let (generation, flags) = (reader.u64().ok()?, reader.u8().ok()?);
+        let generation = reader.u64().ok()?;
+        let flags = reader.u8().ok()?;
         let [follows, is_single, awaits_locks] = [1, 2, 4].map(|bit| flags & bit != 0);
         Some(Self { key: *key, generation, follows, is_single, awaits_locks })
     }

@@ -84,7 +84,8 @@ impl Judge<'_> {
             // A wrong count of keys names none.
             homes.insert(self.partitioning.first());
         }
-        let (request, is_alone) = (&work.requests[0], !work.is_transaction);
+        let request = &work.requests[0];
+        let is_alone = !work.is_transaction;
         if is_alone && Texts::concern(request) && homes.len() > 1 {
             // Partitions may apply the changes of two clients in different orders.
             Excuse::ScriptUnknown.count();
@@ -176,7 +177,8 @@ impl Judge<'_> {
 
     /// The answers that one log explains from a step on.
     fn answers_from(&self, log: &Log, first: usize, work: &Work) -> Vec<(usize, Answer)> {
-        let (home, steps) = (log.id, log.steps_since(self.since));
+        let home = log.id;
+        let steps = log.steps_since(self.since);
         let logged = log.answers.get(&work.fingerprint()).into_iter().flatten();
         let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
         let spec = work.requests[0].spec;
@@ -190,7 +192,8 @@ impl Judge<'_> {
             answers.extend((first..end).map(|step| (step, run(step))));
         }
         for step in (first..steps.end).filter(|_| !work.is_transaction) {
-            let (before, mut state) = (&log.steps[step].1, log.steps[step].1.clone());
+            let before = &log.steps[step].1;
+            let mut state = log.steps[step].1.clone();
             let answer = state.run(work, log.site(self.partitioning));
             let begun = with_last_ids(&work.requests[0], before);
             waiting.extend(begun.map(|it| (it.words.clone(), Work::of(it))));

@@ -67,7 +67,9 @@ mod tests {
 
     #[test]
     fn locks_explain_only_the_refusal_of_their_own_keys() {
-        let (mut buffer, mut bytes, mut write) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut write = Vec::new();
         let words: [&[u8]; 3] = [b"SET", b"a", b"1"];
         let args = buffer.compose(&mut bytes, &words);
         let Ok(spec) = command::resolve(&args) else { panic!("SET is a command") };

@@ -79,8 +79,11 @@ impl Call {
     }
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (_action, keyspace, _protocol) = (reader.u8()?, reader.u8()?, reader.u8()?);
-        let (mut words, foreign) = (Reader::new(reader.bytes()?), reader.bytes()?);
+        let _action = reader.u8()?;
+        let keyspace = reader.u8()?;
+        let _protocol = reader.u8()?;
+        let mut words = Reader::new(reader.bytes()?);
+        let foreign = reader.bytes()?;
         let behind_mark = foreign.strip_prefix(&[u8::MAX]);
         let mut foreign = Reader::new(behind_mark.unwrap_or(foreign));
         let gap = behind_mark.map(|_| foreign.u64()).transpose()?;
@@ -126,7 +129,8 @@ pub(super) fn part(database: &Database, wanted: impl Fn(&Place) -> bool) -> Data
 
 /// A key in the time of another log. It keeps its Unix times if the logs agree, or else its TTLs.
 fn translate(item: &Item, from: LogTime, to: LogTime, gap: Option<u64>) -> Item {
-    let (by_ttl, by_unix_time) = (to.0 - from.0, to.1 - from.1);
+    let by_ttl = to.0 - from.0;
+    let by_unix_time = to.1 - from.1;
     let shift = if by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS + gap.unwrap_or(0) {
         by_unix_time
     } else {

@@ -193,7 +193,8 @@ impl Log {
 
     /// Whether a key may have got a new version since some moment.
     pub(super) fn may_have_changed(&self, place: &Place, since: Moment) -> bool {
-        let (steps, now) = (&self.steps[self.steps_since(since)], self.state().database.get(place));
+        let steps = &self.steps[self.steps_since(since)];
+        let now = self.state().database.get(place);
         let first = (self.links.partition_point(|link| link.at < since) as u64) << 16;
         steps.iter().any(|(_, state)| state.database.get(place) != now)
             || self.versions.may_be_written_from(place, first)
@@ -221,7 +222,8 @@ impl Log {
 
     /// The site of a command that is not in the log.
     pub(super) fn site<'a>(&'a self, partitioning: &'a Partitioning) -> Site<'a> {
-        let (partition, dumps) = (self.id, &self.dumps);
+        let partition = self.id;
+        let dumps = &self.dumps;
         Site { partition, partitioning, witness: None, dumps, version: None, across: None }
     }
 
@@ -260,7 +262,8 @@ impl Log {
 
     /// Carries out the entries that a replica has newly committed. Returns their writes.
     pub(super) fn follow(&mut self, at: Moment, view: &ReplicaView<'_>) -> Vec<Applied> {
-        let (commit, mut applied) = (view.commit.min(view.last).0, Vec::new());
+        let commit = view.commit.min(view.last).0;
+        let mut applied = Vec::new();
         self.pace.follow(at, view);
         if self.is_lost {
             return applied;
@@ -307,8 +310,10 @@ impl Log {
                 common -= 1;
             }
             let mut fork = Self::new(self.id, self.partitioning);
-            (fork.links, fork.steps) = (self.links[..=common].to_vec(), Vec::new());
-            (fork.dumps, fork.proposed) = (Rc::clone(&self.dumps), self.proposed.clone());
+            fork.links = self.links[..=common].to_vec();
+            fork.steps = Vec::new();
+            fork.dumps = Rc::clone(&self.dumps);
+            fork.proposed = self.proposed.clone();
             fork.replace_state(at, self.links[common].state.clone());
             self.forks.insert(view.term, fork);
         }
@@ -333,7 +338,8 @@ impl Log {
             self.links.truncate(self.links.len() - lost);
             // Its snapshot may be of entries that were lost earlier.
             self.is_lost |= self.has_lost_writes && self.links.len() as u64 <= view.before.0 + 1;
-            (self.has_lost_writes, self.replaced_at) = (true, Some(self.steps.len()));
+            self.has_lost_writes = true;
+            self.replaced_at = Some(self.steps.len());
             let kept = self.writes.partition_point(|(index, _)| *index < self.links.len());
             self.undone.extend(self.writes.drain(kept..).map(|(_, work)| work));
             self.replace_state(at, self.state().clone());
@@ -358,7 +364,8 @@ impl Log {
         let parts =
             if let Some((_, false)) = part { Vec::new() } else { std::mem::take(&mut self.parts) };
         let body = if part.is_some() { &parts } else { batch::body_of(entry) };
-        let (mut operations, mut applied) = (Vec::new(), Vec::new());
+        let mut operations = Vec::new();
+        let mut applied = Vec::new();
         let read = batch::each(body, |forwarded, operation, _| {
             let is_fresh = forwarded.is_none() || Rc::make_mut(&mut link.streams).take(forwarded);
             operations.push(if is_fresh {
@@ -403,7 +410,8 @@ impl Log {
         let now = std::mem::replace(&mut state.now, locks.now);
         // The witness may have removed a set that has expired since.
         let are_alive = state.database.iter().all(|it| it.1.deadline.is_none_or(|at| at > now));
-        let (witness, mut states) = (witness.filter(|_| are_alive), vec![state.clone()]);
+        let witness = witness.filter(|_| are_alive);
+        let mut states = vec![state.clone()];
         let site = Site { witness, version: Some(version), ..self.site(&partitioning) };
         for call in &calls {
             call.run(state, site);
@@ -447,7 +455,8 @@ impl Log {
             }
             Operation::Lock(batch, keys) if state.locks.is_none() && batch > state.last_batch => {
                 let locks = Locks { batch, keys, since: at, now: state.now };
-                (state.last_batch, state.locks) = (batch, (!state.is_sealed).then(|| locks.into()));
+                state.last_batch = batch;
+                state.locks = (!state.is_sealed).then(|| locks.into());
                 return None;
             }
             Operation::Finish(batch, calls) => {
@@ -513,9 +522,12 @@ impl Log {
         let Some(partitioning) = &self.partitioning.filter(|_| is_modelled) else {
             return Answer::Any;
         };
-        let (partition, dumps, version) = (self.id, &Rc::clone(&self.dumps), Some(version));
+        let partition = self.id;
+        let dumps = &Rc::clone(&self.dumps);
+        let version = Some(version);
         let site = Site { partition, partitioning, witness, dumps, version, across: None };
-        let (answer, step) = (self.write(work, watched, site, state), self.steps.len());
+        let answer = self.write(work, watched, site, state);
+        let step = self.steps.len();
         self.causes.insert(step, Cause::Writes(std::mem::take(&mut state.effects)));
         self.answers.entry(work.fingerprint()).or_default().push((step, answer.clone()));
         self.steps.push((at, state.clone()));
@@ -543,7 +555,8 @@ impl Log {
         site: Site<'_>,
         state: &mut State,
     ) -> Answer {
-        let (before, mut is_known) = (state.database.clone(), true);
+        let before = state.database.clone();
+        let mut is_known = true;
         for key in watched {
             match self.versions.is_unchanged(&before, key) {
                 Some(false) if !state.is_unsure => return Answer::Null,
@@ -551,7 +564,9 @@ impl Log {
             }
         }
         state.is_unsure |= Excuse::VersionUnknown.count_if(!is_known);
-        let (was_unsure, answer) = (state.is_unsure, state.run(work, site));
+        // The doubt before this write decides its answer.
+        let was_unsure = state.is_unsure;
+        let answer = state.run(work, site);
         self.versions.wrote(site.version.unwrap_or(0), work, [&before, &state.database]);
         if was_unsure { Answer::Any } else { answer }
     }
@@ -573,7 +588,8 @@ impl Log {
         if !has_same_entry || view.corrupt || view.within_entry || self.partitioning.is_none() {
             return Ok(());
         }
-        let (mut model, database) = (state.clone(), stored::database(view.store(), state.now));
+        let mut model = state.clone();
+        let database = stored::database(view.store(), state.now);
         model.database.expire(model.now);
         let takes_over = model.is_unsure && is_latest && !model.is_sealed;
         let is_wrong = |place: &&Place| {

@@ -307,7 +307,8 @@ impl AsModelled {
         let began = sent.at.max(std::mem::replace(&mut session.answered_at, at));
         let partitionings: Vec<_> =
             self.partitionings[session.outdated..].iter().map(|it| it.0).collect();
-        let (user, way) = (session.user.clone(), Way::Direct(session.proto));
+        let user = session.user.clone();
+        let way = Way::Direct(session.proto);
         let watched = session.watched.clone();
         self.aborts.extend(session.abort((at, client), sent, answer, &partitionings));
         // Before that level, WATCH misses a key that comes and goes.
@@ -358,7 +359,8 @@ impl AsModelled {
                 {
                     return Err(wrong(shown(), right));
                 }
-                let (span, complaint) = ([sent.at, at], [wrong(shown(), String::new()).1, right]);
+                let span = [sent.at, at];
+                let complaint = [wrong(shown(), String::new()).1, right];
                 self.undecided.push(across::Reply {
                     work,
                     older,
@@ -409,7 +411,8 @@ impl AsModelled {
     fn check_wait(&mut self, request: &Request, span: [Moment; 3], partitionings: &[Partitioning]) {
         let missed = (span[1] <= span[2]).then(|| self.look_back(request, span, partitionings));
         self.missed = missed.flatten().map(|it| {
-            let (right, millis) = (&it.right, it.until.0.saturating_sub(it.ready.0) / 1_000_000);
+            let right = &it.right;
+            let millis = it.until.0.saturating_sub(it.ready.0) / 1_000_000;
             let what = format!(
                 "`{request}` waits until its timeout, but `{right}` was there for {millis} ms"
             );
@@ -453,8 +456,8 @@ impl AsModelled {
         answer: &[u8],
     ) -> Result<(), String> {
         let Ok(Some((got, _))) = decode(answer) else { return Err("RESP".into()) };
-        let (session, no_floors) =
-            (self.sessions.get_mut(&client).expect("it has asked"), Floors::default());
+        let session = self.sessions.get_mut(&client).expect("it has asked");
+        let no_floors = Floors::default();
         let alone = work.requests.first().filter(|_| !work.is_transaction);
         // As in Redis, DEBUG OBJECT reads a key without having the flag.
         let reads = |it: &Request| {
@@ -462,11 +465,13 @@ impl AsModelled {
         };
         let is_stale = reader.stale > Span(0) && alone.is_some_and(reads);
         let since = Moment(sent.0.saturating_sub(if is_stale { reader.stale.0 } else { 0 }));
-        let (logs, way, in_cluster_mode) =
-            (&self.logs, Way::Direct(session.proto), reader.in_cluster_mode);
+        let logs = &self.logs;
+        let way = Way::Direct(session.proto);
+        let in_cluster_mode = reader.in_cluster_mode;
         let watched = Work { requests: watched.to_vec(), is_transaction: false }.places();
         let watched = (&watched[..], session.watches_all_since);
-        let (mut right, mut explained) = (String::new(), None);
+        let mut right = String::new();
+        let mut explained = None;
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
             let floors = if is_stale { &no_floors } else { &session.floors };
             match (Judge { logs, partitioning, floors, since, watched, way, in_cluster_mode })
@@ -511,7 +516,9 @@ impl AsModelled {
         let Some(Progress { since, names }) = self.scans.step(step, since, got) else {
             return Ok(());
         };
-        let (logs, floors, way) = (&self.logs, &Floors::default(), Way::Script);
+        let logs = &self.logs;
+        let floors = &Floors::default();
+        let way = Way::Script;
         let partitionings = self.partitionings.iter().filter(|(_, until)| *until >= since);
         let lasting = partitionings.map(|(partitioning, _)| {
             let watched = (&[][..], since);

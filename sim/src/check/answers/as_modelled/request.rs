@@ -201,15 +201,23 @@ impl Request {
     fn without_envelope(mut self) -> Result<Self, Malformed> {
         if let Some(envelope) = self.words.pop_if(|_| self.spec.runs_script()) {
             let mut reader = Reader::new(&envelope);
-            let (flags, level, steps) = (reader.u8()?, reader.u8()?, reader.u64()?);
-            let (_partitions, whole) = (reader.u64()?, reader.u16()?);
+            let flags = reader.u8()?;
+            let level = reader.u8()?;
+            let steps = reader.u64()?;
+            let _partitions = reader.u64()?;
+            let whole = reader.u16()?;
             if whole & 1 == 1 {
                 let _prefixes = reader.short()?;
             }
-            let (_partition, _eventual) = (reader.u32()?, reader.u16()?);
-            let (_sha, _name, rules) = (reader.short()?, reader.short()?, reader.short()?);
-            let (is_full, may_leave) = (flags & 4 != 0, flags & 16 != 0);
-            let (guard, aborts_astray) = (Guard::decode(reader.take(reader.len())?), level >= 12);
+            let _partition = reader.u32()?;
+            let _eventual = reader.u16()?;
+            let _sha = reader.short()?;
+            let _name = reader.short()?;
+            let rules = reader.short()?;
+            let is_full = flags & 4 != 0;
+            let may_leave = flags & 16 != 0;
+            let guard = Guard::decode(reader.take(reader.len())?);
+            let aborts_astray = level >= 12;
             let undoes_by_writing = level < 14;
             self.lacks_documents = level < 16;
             self.limits =
@@ -328,7 +336,8 @@ impl Operation {
         let mut reader = Reader::new(bytes);
         Ok(match reader.u8()? {
             1 | 64..=95 => {
-                let (keyspace, code) = (reader.u8()?, reader.u32()?);
+                let keyspace = reader.u8()?;
+                let code = reader.u32()?;
                 let mut words = vec![Bytes::new()];
                 while !reader.is_empty() {
                     words.push(reader.short()?.to_vec());
@@ -352,7 +361,8 @@ impl Operation {
             35 => Self::Retention(reader.u32()?),
             41 => Self::Audience { is_whole: reader.u8()? == 1, counts: Audience::decode(reader)? },
             kind @ (36 | 37) => {
-                let (batch, rest) = ((reader.u64()?, reader.u64()?), reader.take(reader.len())?);
+                let batch = (reader.u64()?, reader.u64()?);
+                let rest = reader.take(reader.len())?;
                 if kind == 37 {
                     return Ok(Self::Finish(batch, Call::decode_all(rest)?));
                 }
@@ -371,18 +381,20 @@ impl Operation {
     /// The arguments of EXEC: the watched keys, and then each command behind a word with its
     /// keyspace and length.
     fn transaction(mut words: &[Bytes]) -> Option<Self> {
-        let (mut watched, mut requests) = (Vec::new(), Vec::new());
+        let mut watched = Vec::new();
+        let mut requests = Vec::new();
         let (count, guard) = words.split_off_first()?.split_first_chunk()?;
         let guard = Guard::decode(guard);
         for _ in 0..u32::from_le_bytes(*count) {
-            let (mut state, name) =
-                (Reader::new(words.split_off_first()?), words.split_off_first()?);
+            let mut state = Reader::new(words.split_off_first()?);
+            let name = words.split_off_first()?;
             let key = ((state.u8().ok()?, name.clone()), state.u64().ok()?);
             watched.push(Watched { key, missing_after: state.u64().ok() });
         }
         while let Some(mut head) = words.split_off_first().map(|head| Reader::new(head)) {
             // The two highest bits mark a revised command, and one behind HELLO.
-            let (keyspace, count) = (head.u8().ok()? & 63, head.u32().ok()? as usize);
+            let keyspace = head.u8().ok()? & 63;
+            let count = head.u32().ok()? as usize;
             requests.push(
                 Request::new(keyspace, words.split_off(..count)?.to_vec())?
                     .without_envelope()

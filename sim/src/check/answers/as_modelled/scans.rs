@@ -29,7 +29,8 @@ impl Scans {
         since: Moment,
         got: &Value<'_>,
     ) -> Option<Progress> {
-        let ((cursor, elements), place) = (page(got)?, 1 + step.spec.keys.len());
+        let (cursor, elements) = page(got)?;
+        let place = 1 + step.spec.keys.len();
         let mut name = (step.keyspace, step.fingerprint());
         let first = (step.words[place] == b"0").then(|| Progress { since, names: BTreeSet::new() });
         let mut progress = first.or_else(|| self.0.remove(&name))?;

@@ -43,7 +43,8 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
         return Answer::Error("OOM");
     }
     let lacks_room = &mut (is_full && body.shebang == Shebang::Missing);
-    let (before, effects) = (state.database.clone(), state.effects.len());
+    let before = state.database.clone();
+    let effects = state.effects.len();
     let size_before = size(state, request);
     let mut is_aborted = false;
     let replies: Result<Vec<_>, _> = calls

@@ -82,7 +82,8 @@ pub(super) struct Session {
 
 impl Default for Session {
     fn default() -> Self {
-        let (floors, connection) = (Floors::default(), Connection::default());
+        let floors = Floors::default();
+        let connection = Connection::default();
         Self {
             proto: Proto::Resp2,
             floors,
@@ -205,7 +206,10 @@ impl Session {
                 match name {
                     "multi" => self.transaction = Some(Transaction::default()),
                     "watch" => {}
-                    _ => (self.transaction, self.watched) = (None, Vec::new()),
+                    _ => {
+                        self.transaction = None;
+                        self.watched = Vec::new();
+                    }
                 }
                 self.expect(Answer::OK, answer)
             }
@@ -345,8 +349,8 @@ impl Session {
             && partitionings.iter().any(|it| it.partitions() > 1);
         let is_across = spans(of_keys.chain(&self.watched), partitionings);
         // A resharding changes watched keys, and ends a transaction that cannot span partitions.
-        let (has_resharded, watches) =
-            (partitionings.len() > 1, !std::mem::take(&mut self.watched).is_empty());
+        let has_resharded = partitionings.len() > 1;
+        let watches = !std::mem::take(&mut self.watched).is_empty();
         let may_cross =
             |it: &Request| !may_join(it.spec) || it.names_its_keys() && !it.keys().is_empty();
         let is_torn =
@@ -409,7 +413,8 @@ impl Session {
         users: &Users,
         rows: &mut RowCounts,
     ) -> Result<Vec<Bytes>, Answer> {
-        let (mut of_keys, mut created) = (Vec::new(), None);
+        let mut of_keys = Vec::new();
+        let mut created = None;
         for (mut request, answer) in answered {
             rows.answered(request.spec, answer);
             if may_join(request.spec) {

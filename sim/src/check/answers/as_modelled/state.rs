@@ -94,7 +94,8 @@ impl State {
 
     /// `shift` is what Unix times lack to be times of the log.
     pub(super) fn run_one(&mut self, request: &Request, site: Site<'_>, shift: i64) -> Answer {
-        let (Request { spec, keyspace, .. }, version) = (request, site.version);
+        let Request { spec, keyspace, .. } = request;
+        let version = site.version;
         if let Some(participants) = site.across.filter(|_| !spec.runs_script()) {
             return across::run(self, request, participants, site);
         }
@@ -107,7 +108,9 @@ impl State {
             let witness = &|name: &[u8]| site.witness?.members(*keyspace, name);
             let clock =
                 Clock { now: self.now, is_exact: version.is_some(), skew: self.skew, shift };
-            let (database, keyspace, dumps) = (&mut self.database, *keyspace, site.dumps);
+            let database = &mut self.database;
+            let keyspace = *keyspace;
+            let dumps = site.dumps;
             let mut keys = Keys { database, keyspace, clock, witness, dumps, is_unsure: false };
             keys.database.1 = self.trims_by_size;
             let answer = keys.run(spec.name, request.args());
@@ -120,7 +123,9 @@ impl State {
             self.texts.run(request)
         };
         if let Some(before) = before {
-            let (request, answer, after) = (request.clone(), answer.clone(), self.database.clone());
+            let request = request.clone();
+            let answer = answer.clone();
+            let after = self.database.clone();
             self.effects.push(Effect { request, answer, before, after });
         }
         if was_unsure || self.is_unsure && spec.runs_script() { Answer::Any } else { answer }

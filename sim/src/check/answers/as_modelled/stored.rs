@@ -86,11 +86,13 @@ fn stream(stream: store::Stream<'_>) -> Stream {
             (name.to_vec(), Consumer { seen: time(it.seen_at), active: it.active_at.map(time) })
         });
         let pending = stream.pending(group, StreamId::MIN, StreamId::MAX).map(|it| {
-            let (owner, since) = (stream.owner(group, it).to_vec(), time(it.delivered_at));
+            let owner = stream.owner(group, it).to_vec();
+            let since = time(it.delivered_at);
             let since = if it.is_released() { Pending::RELEASED } else { since };
             (id(it.id), Pending { owner, since, deliveries: it.deliveries })
         });
-        let (consumers, pending) = (consumers.collect(), pending.collect());
+        let consumers = consumers.collect();
+        let pending = pending.collect();
         (
             name.to_vec(),
             ConsumerGroup { last: id(group.last_id), read: group.entries_read, consumers, pending },

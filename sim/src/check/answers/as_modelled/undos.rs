@@ -115,7 +115,8 @@ impl AsModelled {
             Excuse::ExportedStateUnseen.count();
             return Ok(());
         };
-        let (mut right, mut has) = (Database::default(), share.keys.clone());
+        let mut right = Database::default();
+        let mut has = share.keys.clone();
         for flush in flushes(log, keyspace).filter(|it| share.entries.contains(&it.index)) {
             if Excuse::KeysUnsure.count_if(flush.is_unsure) {
                 return Ok(());

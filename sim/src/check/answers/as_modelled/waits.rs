@@ -54,7 +54,8 @@ impl Waits {
         [began, until, now]: [Moment; 3],
         (log, partitioning): (&Log, &Partitioning),
     ) -> Option<Missed> {
-        let (site, keys) = (log.site(partitioning), request.keys());
+        let site = log.site(partitioning);
+        let keys = request.keys();
         let steps = &log.steps[log.steps_since(began)];
         let steps = &steps[..steps.partition_point(|(at, _)| *at <= until)];
         // An entry counts only if it comes after each id that `$` may stand for.
@@ -76,7 +77,8 @@ impl Waits {
         let (ready, right) = steps.iter().rev().map_while(reply).last()?;
         let rivals = self.0.iter().filter(|(_, others)| others.iter().any(|it| keys.contains(it)));
         let rivals = rivals.skip(1).count() as u64;
-        let (partition, stalled) = (site.partition, log.pace.stalled(now));
+        let partition = site.partition;
+        let stalled = log.pace.stalled(now);
         Some(Missed { partition, began, ready, until, stalled, rivals, needs_majority, right })
     }
 }
@@ -89,7 +91,8 @@ pub(super) fn has_element(answer: &Answer) -> bool {
 /// The command that a blocking XREAD becomes if it begins in this state: `$` is the last id then.
 pub(super) fn with_last_ids(request: &Request, state: &State) -> Option<Request> {
     request.timeout().filter(|_| request.spec.name == "xread")?;
-    let (mut fixed, keys) = (request.clone(), request.keys());
+    let mut fixed = request.clone();
+    let keys = request.keys();
     let ids = fixed.words.iter_mut().rev().zip(keys.into_iter().rev());
     for (id, key) in ids.filter(|(id, _)| **id == b"$") {
         *id = match state.database.get(&(request.keyspace, key)).map(|item| &item.value) {

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn a_pop_that_has_timed_out_takes_nothing() {
-        let (writes, pop) = (&mut Writes::default(), "BLPOP l 1");
+        let writes = &mut Writes::default();
+        let pop = "BLPOP l 1";
         writes.sent(Moment(0), &request(pop));
         assert!(writes.refused(&request(pop)).is_ok());
         assert!(accepts(writes, pop, Answer::Null));

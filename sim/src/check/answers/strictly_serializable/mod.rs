@@ -125,7 +125,9 @@ impl StrictlySerializable {
         steps: &[Step],
     ) -> RequestId {
         self.requests += 1;
-        let (steps, reply, declared) = (steps.to_vec(), None, None);
+        let steps = steps.to_vec();
+        let reply = None;
+        let declared = None;
         let request =
             Request { connection, form, steps, sent, ended: NEVER, reply, spans: false, declared };
         self.families[family].insert(self.requests, request);
@@ -180,7 +182,8 @@ impl StrictlySerializable {
         // BLPOP may be an ordinary pop of its first key.
         request.spans = !blocks && !is_cut && are_apart(&names);
         request.declared.take_if(|_| !is_cut);
-        (request.reply, request.ended) = (Some(replies), at);
+        request.reply = Some(replies);
+        request.ended = at;
         Ok(true)
     }
 
@@ -191,7 +194,8 @@ impl StrictlySerializable {
             let RequestId(_, number) = self.sent(sent, (0, family), Form::Backup, &steps);
             let request = self.families[family].get_mut(&number).expect("it was just added");
             let content = |key| backup.0.get(&(family, key)).cloned().unwrap_or_default();
-            (request.reply, request.ended) = (Some((0..KEYS).map(content).collect()), ended);
+            request.reply = Some((0..KEYS).map(content).collect());
+            request.ended = ended;
         }
     }
 
@@ -222,7 +226,8 @@ impl StrictlySerializable {
                 needless.show(family)
             ));
         }
-        let (mut requests, prefix) = (Vec::new(), step::prefix(family));
+        let mut requests = Vec::new();
+        let prefix = step::prefix(family);
         for mut request in self.families[family].values().cloned() {
             if request.reply.is_none() && matches!(request.steps[..], [Step::Blpop(..)]) {
                 requests.push(Request {
@@ -291,7 +296,8 @@ impl Request {
     fn show(&self, family: usize) -> String {
         let steps: Vec<_> = self.steps.iter().map(|step| step.text(family)).collect();
         let reply = self.reply.as_ref().map(|it| format!("{it:?} at {} us", self.ended.0 / 1_000));
-        let (reply, sent) = (reply.as_deref().unwrap_or("unknown"), self.sent.0 / 1_000);
+        let reply = reply.as_deref().unwrap_or("unknown");
+        let sent = self.sent.0 / 1_000;
         format!("{:?} `{}` at {sent} us -> {reply}", self.form, steps.join(", "))
     }
 }

@@ -35,7 +35,8 @@ struct State {
 
 /// Takes requests in the order of their sending. One without a reply may also be left out.
 pub(super) fn search(requests: &[Request]) -> Verdict {
-    let (mut queue, mut seen) = (VecDeque::from([State::default()]), BTreeSet::new());
+    let mut queue = VecDeque::from([State::default()]);
+    let mut seen = BTreeSet::new();
     let mut furthest = (Moment(0), 0, State::default().keys);
     while let Some(state) = queue.pop_front() {
         if !seen.insert(state.clone()) {
@@ -76,7 +77,8 @@ pub(super) fn search(requests: &[Request]) -> Verdict {
 impl State {
     /// The requests that may come next, in the order of their replies.
     fn ready(&self, requests: &[Request]) -> Vec<usize> {
-        let (mut ready, mut awaited) = (Vec::new(), Vec::<&Request>::new());
+        let mut ready = Vec::new();
+        let mut awaited = Vec::<&Request>::new();
         for at in self.skipped.iter().copied().chain(self.next..requests.len()) {
             let request = &requests[at];
             if awaited.iter().any(|earlier| earlier.ended < request.sent) {
@@ -93,7 +95,8 @@ impl State {
 
     /// The state after one more request, if its reply fits.
     fn after(&self, at: usize, requests: &[Request]) -> Option<Self> {
-        let (mut next, request) = (self.clone(), &requests[at]);
+        let mut next = self.clone();
+        let request = &requests[at];
         let replies = next.run(request)?;
         if request.reply.as_ref().is_some_and(|known| *known != replies) {
             return None;
@@ -106,7 +109,8 @@ impl State {
     }
 
     fn run(&mut self, request: &Request) -> Option<Vec<Numbers>> {
-        let (connection, mut replies) = (request.connection, Vec::new());
+        let connection = request.connection;
+        let mut replies = Vec::new();
         match request.form {
             Form::Watch(key) => _ = self.watches.insert((connection, key)),
             Form::Watched(keys) => {

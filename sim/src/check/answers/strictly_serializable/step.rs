@@ -109,7 +109,8 @@ impl Step {
             }
             Self::Mget(..) => self.keys().map(|key| *keys[key].first().unwrap_or(&0)).to_vec(),
             Self::Mset(one, other, value) => {
-                (keys[one], keys[other]) = (vec![value], vec![value]);
+                keys[one] = vec![value];
+                keys[other] = vec![value];
                 Vec::new()
             }
             Self::Msetnx(one, other, value) if keys[one].is_empty() && keys[other].is_empty() => {

@@ -27,7 +27,9 @@ fn passes(lines: &[Line<'_>]) -> bool {
 
 #[test]
 fn a_transaction_shows_whole_and_as_its_reply_says() {
-    let (none, half, both) = ("*2 $-1 $-1", "*2 $1 7 $-1", "*2 $1 7 $1 7");
+    let none = "*2 $-1 $-1";
+    let half = "*2 $1 7 $-1";
+    let both = "*2 $1 7 $1 7";
     for (ended, reply, allowed) in [
         (9, "*1 +OK", [true, false, true]),
         (2, "*1 +OK", [false, false, true]),

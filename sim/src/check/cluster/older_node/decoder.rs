@@ -124,7 +124,9 @@ impl Decoder {
             }
             Field::Logged => self.logged(reader)?,
             Field::Relayed => {
-                let (from, to, _life) = (reader.u32()?, reader.u32()?, reader.u64()?);
+                let from = reader.u32()?;
+                let to = reader.u32()?;
+                let _life = reader.u64()?;
                 let frame = reader.bytes()?;
                 if to == self.node.0 {
                     self.frame(NodeId(from), frame)?;
@@ -140,7 +142,9 @@ impl Decoder {
     }
 
     fn piece(&mut self, reader: &mut Reader<'_>) -> Read {
-        let (number, offset, is_last) = (reader.u64()?, reader.u64()?, reader.u8()? == 1);
+        let number = reader.u64()?;
+        let offset = reader.u64()?;
+        let is_last = reader.u8()? == 1;
         let bytes = reader.bytes()?;
         let start = self.pieces.remove(&self.from).filter(|it| it.0 == number && offset > 0);
         let (_, mut frame) = start.unwrap_or_default();
@@ -159,7 +163,8 @@ impl Decoder {
     }
 
     fn logged(&mut self, reader: &mut Reader<'_>) -> Read {
-        let (code, mut args) = (reader.u32()?, Vec::new());
+        let code = reader.u32()?;
+        let mut args = Vec::new();
         while !reader.is_empty() {
             args.push(reader.short()?);
         }

@@ -102,7 +102,8 @@ impl<'a> Args<'a> {
     /// `numkeys key... first|second [COUNT count]` of LMPOP and ZMPOP.
     pub(super) fn pops(mut self, first: &str, second: &str) -> Parsed<(&'a [Bytes], bool, usize)> {
         let count = self.at_least(1, "ERR numkeys should be greater than 0")?;
-        let (names, is_first) = (self.words(count)?, self.either(first, second)?);
+        let names = self.words(count)?;
+        let is_first = self.either(first, second)?;
         let has_count = self.take("COUNT");
         let count =
             if has_count { self.at_least(1, "ERR count should be greater than 0")? } else { 1 };

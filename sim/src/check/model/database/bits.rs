@@ -35,12 +35,14 @@ fn offset(text: &[u8], width: usize) -> Parsed<usize> {
 }
 
 fn get(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, at) = (args.word()?, offset(args.word()?, 1)?);
+    let name = args.word()?;
+    let at = offset(args.word()?, 1)?;
     Ok(Answer::flag(bit(&keys.get::<Bytes>(name)?, at)))
 }
 
 fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, at) = (args.word()?, offset(args.word()?, 1)?);
+    let name = args.word()?;
+    let at = offset(args.word()?, 1)?;
     let is_set = args.either("1", "0").map_err(|_| "ERR bit is not an integer or out of range")?;
     let mut bytes: Bytes = keys.get(name)?;
     let old = bit(&bytes, at);
@@ -61,13 +63,15 @@ fn count(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(matches!(args.len(), 0 | 2 | 3), SYNTAX)?;
     let ends = if args.is_empty() { (0, -1) } else { (args.integer()?, args.integer()?) };
     let in_bytes = args.is_empty() || args.either("BYTE", "BIT")?;
-    let (bytes, is_reversed) = (keys.get::<Bytes>(name)?, ends.1 < ends.0 && ends.0 < 0);
+    let bytes = keys.get::<Bytes>(name)?;
+    let is_reversed = ends.1 < ends.0 && ends.0 < 0;
     let set = bits_in(&bytes, ends, in_bytes).filter(|at| bit(&bytes, *at) && !is_reversed);
     Ok(Answer::count(set.count()))
 }
 
 fn position(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, wanted) = (args.word()?, args.integer()?);
+    let name = args.word()?;
+    let wanted = args.integer()?;
     require(matches!(wanted, 0 | 1), "ERR The bit argument must be 1 or 0.")?;
     require(args.len() <= 3, SYNTAX)?;
     let start = if args.is_empty() { 0 } else { args.integer()? };
@@ -83,7 +87,8 @@ fn position(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn combine(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (operation, target) = (args.option().unwrap_or_default(), args.word()?);
+    let operation = args.option().unwrap_or_default();
+    let target = args.word()?;
     // Whether a bit is set, from that of the first source, and the set and all bits of the others.
     let rule: fn(bool, usize, usize) -> bool = match operation.as_str() {
         "AND" => |first, set, all| first && set == all,
@@ -99,7 +104,8 @@ fn combine(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(operation != "NOT" || args.len() == 1, "ERR BITOP NOT must be called with a single")?;
     require(!["DIFF", "DIFF1", "ANDOR"].contains(&&*operation) || args.len() > 1, "ERR BITOP")?;
     let sources = args.rest().iter().map(|name| keys.get(name)).collect::<Parsed<Vec<Bytes>>>()?;
-    let (len, mut result) = (sources.iter().map(Vec::len).max().unwrap_or(0), Bytes::new());
+    let len = sources.iter().map(Vec::len).max().unwrap_or(0);
+    let mut result = Bytes::new();
     for at in 0..len * 8 {
         let set = sources[1..].iter().filter(|source| bit(source, at)).count();
         put_bit(&mut result, at, rule(bit(&sources[0], at), set, sources.len() - 1));
@@ -169,7 +175,9 @@ impl Access {
 }
 
 fn fields(mut args: Args<'_>, keys: &mut Keys<'_>, may_write: bool) -> Outcome {
-    let (name, mut accesses, mut overflow) = (args.word()?, Vec::new(), "WRAP".to_owned());
+    let name = args.word()?;
+    let mut accesses = Vec::new();
+    let mut overflow = "WRAP".to_owned();
     while let Some(operation) = args.option() {
         match operation.as_str() {
             "GET" | "SET" | "INCRBY" => {

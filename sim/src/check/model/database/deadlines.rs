@@ -96,7 +96,8 @@ fn allows(condition: &str, old: Option<i64>, new: i64) -> Parsed<bool> {
 }
 
 fn expire(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
-    let (name, number) = (args.word()?, args.word()?);
+    let name = args.word()?;
+    let number = args.word()?;
     let conditions: Vec<String> = std::iter::from_fn(|| args.option()).collect();
     conditions.iter().try_for_each(|condition| allows(condition, None, 0).map(drop))?;
     let has = |condition: &str| conditions.iter().any(|it| it == condition);
@@ -131,7 +132,8 @@ pub(super) fn fields(mut args: Args<'_>) -> Parsed<&[Bytes]> {
 
 /// The same, with conditions on either side.
 fn conditional_fields(mut args: Args<'_>) -> Option<(Vec<String>, &[Bytes])> {
-    let (mut conditions, mut names) = (Vec::new(), None);
+    let mut conditions = Vec::new();
+    let mut names = None;
     while let Some(option) = args.option() {
         if option == "FIELDS" && names.is_none() {
             names = Some(args.at_least(1, SYNTAX).and_then(|count| args.words(count)).ok()?);
@@ -149,9 +151,10 @@ fn expire_fields(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome
     let hash = keys.get::<Hash>(name);
     let either = |error| if hash.is_err() { "" } else { error };
     let deadline = args.integer().and_then(|number| keys.clock.deadline_of_field(unit, number));
-    let ((conditions, names), deadline) =
-        (conditional_fields(args).ok_or(either("ERR"))?, deadline.map_err(either)?);
-    let (mut hash, mut answers) = (hash?, Vec::new());
+    let (conditions, names) = conditional_fields(args).ok_or(either("ERR"))?;
+    let deadline = deadline.map_err(either)?;
+    let mut hash = hash?;
+    let mut answers = Vec::new();
     for name in names {
         answers.push(Answer::Integer(match hash.get_mut(name) {
             None => -2,

@@ -47,7 +47,8 @@ impl Point {
     /// The bits of both cells in turn, where latitudes reach up to `most`.
     fn hash(self, most: f64) -> u64 {
         let cell = |degrees: f64, most: f64| ((degrees + most) / (2.0 * most) * CELLS) as u64;
-        let (x, y) = (cell(self.0, 180.0), cell(self.1, most));
+        let x = cell(self.0, 180.0);
+        let y = cell(self.1, most);
         (0..32).map(|bit| (x >> bit & 1) << (2 * bit + 1) | (y >> bit & 1) << (2 * bit)).sum()
     }
 
@@ -134,7 +135,9 @@ fn describe(mut args: Args<'_>, keys: &Keys<'_>, show: fn(Point) -> Answer) -> O
 }
 
 fn distance_of_members(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, one, other) = (args.word()?, args.word()?, args.word()?);
+    let name = args.word()?;
+    let one = args.word()?;
+    let other = args.word()?;
     require(args.len() <= 1, SYNTAX)?;
     let meters = if args.is_empty() { 1.0 } else { unit(&mut args)? };
     let set: SortedSet = keys.get(name)?;
@@ -187,7 +190,8 @@ impl<'a> Search<'a> {
                 self.count = Some(count.ok_or("ERR COUNT must be > 0")?);
             }
             "STORE" | "STOREDIST" if stores == Stores::ByOption => {
-                (self.target, self.stores_distances) = (Some(args.word()?), option == "STOREDIST");
+                self.target = Some(args.word()?);
+                self.stores_distances = option == "STOREDIST";
             }
             "STOREDIST" if stores != Stores::Never => self.stores_distances = true,
             "FROMLONLAT" if !self.has("FROMMEMBER") => self.center = Some(Point::parse(args)?),
@@ -201,12 +205,14 @@ impl<'a> Search<'a> {
             {
                 let size = args.words(if option == "BYBOX" { 2 } else { 1 })?.iter();
                 let size = size.map(|length| float(length).filter(|length| *length >= 0.0));
-                (self.size, self.meters) = (size.collect::<Option<_>>().ok_or("ERR")?, unit(args)?);
+                self.size = size.collect::<Option<_>>().ok_or("ERR")?;
+                self.meters = unit(args)?;
             }
             "BYPOLYGON" => {
                 let count = args.at_least(3, "ERR")?;
                 self.vertices = (0..count).map(|_| Point::parse(args)).collect::<Parsed<_>>()?;
-                (self.center, self.meters) = (Some(Point::mean(&self.vertices)), 1.0);
+                self.center = Some(Point::mean(&self.vertices));
+                self.meters = 1.0;
             }
             _ => return Err(SYNTAX),
         }
@@ -219,7 +225,8 @@ impl<'a> Search<'a> {
     fn find(&self, set: &SortedSet) -> Option<Vec<(Bytes, f64, Point, f64)>> {
         let mut found = Vec::new();
         for (member, score) in set {
-            let (center, point) = (self.center?, Point::of(*score)?);
+            let center = self.center?;
+            let point = Point::of(*score)?;
             let distance = |from: Point| from.distance(point) / self.meters;
             let is_within = match self.size[..] {
                 [] => point.is_within(&self.vertices),
@@ -257,7 +264,8 @@ fn search<'a>(
     implied: &[&str],
     stores: Stores<'a>,
 ) -> Outcome {
-    let (set, mut search) = (keys.get::<SortedSet>(args.word()?)?, Search::default());
+    let set = keys.get::<SortedSet>(args.word()?)?;
+    let mut search = Search::default();
     if let Stores::In(target) = stores {
         search.target = Some(target);
     }

@@ -111,7 +111,8 @@ fn number(count: u64) -> Answer {
 
 /// The options of CREATE and SETID: whether to make the stream, and the count of read entries.
 fn options(mut args: Args<'_>, creates: bool) -> Parsed<(bool, Option<u64>)> {
-    let (mut makes, mut read) = (false, -1);
+    let mut makes = false;
+    let mut read = -1;
     while let Some(option) = args.option() {
         match option.as_str() {
             "MKSTREAM" if creates => makes = true,
@@ -124,8 +125,11 @@ fn options(mut args: Args<'_>, creates: bool) -> Parsed<(bool, Option<u64>)> {
 }
 
 fn create(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (key, name, last) = (args.word()?, args.word()?, args.word()?);
-    let ((makes, read), mut stream) = (options(args, true)?, keys.get::<Stream>(key)?);
+    let key = args.word()?;
+    let name = args.word()?;
+    let last = args.word()?;
+    let (makes, read) = options(args, true)?;
+    let mut stream = keys.get::<Stream>(key)?;
     require(makes || keys.has(key), NEEDS_KEY)?;
     require(args.len() <= 3, "ERR unknown subcommand or wrong number of arguments")?;
     let last = if last == b"$" { stream.last } else { id(last)? };
@@ -140,8 +144,10 @@ fn create(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (names, last) = ([args.word()?, args.word()?], args.word()?);
-    let ((_, read), mut it) = (options(args, false)?, Opened::new(names, keys, NEEDS_KEY)?);
+    let names = [args.word()?, args.word()?];
+    let last = args.word()?;
+    let (_, read) = options(args, false)?;
+    let mut it = Opened::new(names, keys, NEEDS_KEY)?;
     it.group.last = match last {
         b"$" => it.stream.last,
         b"-" | b"+" => bound(last, true)?,
@@ -161,8 +167,8 @@ fn destroy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn create_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (mut it, name) =
-        (Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?, args.word()?);
+    let mut it = Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?;
+    let name = args.word()?;
     let is_new = !it.group.consumers.contains_key(name);
     if is_new {
         it.group.see(name, keys.clock.now);
@@ -172,8 +178,8 @@ fn create_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn delete_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (mut it, name) =
-        (Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?, args.word()?);
+    let mut it = Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?;
+    let name = args.word()?;
     let count = it.group.pending_of(Some(name)).count();
     it.group.consumers.remove(name);
     it.group.pending.retain(|_, pending| !pending.is_of(name));
@@ -182,9 +188,12 @@ fn delete_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (reading, now) = (Reading::parse(args, true)?, keys.clock.now);
-    let (group, consumer) = (&reading.reader[0], &reading.reader[1]);
-    let (mut wanted, mut rows) = (Vec::new(), Vec::new());
+    let reading = Reading::parse(args, true)?;
+    let now = keys.clock.now;
+    let group = &reading.reader[0];
+    let consumer = &reading.reader[1];
+    let mut wanted = Vec::new();
+    let mut rows = Vec::new();
     for &(key, after) in &reading.streams {
         Opened::new([key, group], keys, NO_GROUP)?;
         wanted.push((key, if after == b">" { LAST } else { id(after).map_err(|_| "ERR")? }));
@@ -210,7 +219,8 @@ fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         };
         for (id, pending) in it.group.pending.iter_mut().filter(|_| after != LAST) {
             if ids.contains(id) && it.stream.entries.contains_key(id) {
-                (pending.since, pending.deliveries) = (now, FATAL.min(pending.deliveries + 1));
+                pending.since = now;
+                pending.deliveries = FATAL.min(pending.deliveries + 1);
             }
         }
         if after != LAST || !ids.is_empty() {
@@ -235,7 +245,8 @@ fn claim_and_deliver(
     taken.sort_by_key(|(id, idle, _)| (-idle, *id));
     taken.truncate(reading.count);
     for &(id, _, before) in &taken {
-        let (owner, deliveries) = (reading.reader[1].clone(), FATAL.min(before + 1));
+        let owner = reading.reader[1].clone();
+        let deliveries = FATAL.min(before + 1);
         it.group.see(&owner, now).active = Some(now);
         it.group.pending.insert(id, Pending { owner, since: now, deliveries });
     }
@@ -254,11 +265,13 @@ fn deliver(
     count: usize,
     now: i64,
 ) -> Vec<Id> {
-    let (ids, owner) = (stream.ids_after(group.last, count), &reading.reader[1]);
+    let ids = stream.ids_after(group.last, count);
+    let owner = &reading.reader[1];
     for &id in &ids {
         let follows = group.last >= stream.first() && !stream.has_gap_from(group.last);
         let read = group.read.filter(|_| follows).map(|read| read + 1);
-        (group.last, group.read) = (id, read.or_else(|| stream.added_up_to(id)));
+        group.last = id;
+        group.read = read.or_else(|| stream.added_up_to(id));
         if reading.needs_ack {
             group.pending.insert(id, Pending { owner: owner.clone(), since: now, deliveries: 1 });
             group.see(owner, now).active = Some(now);
@@ -284,7 +297,9 @@ fn release(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         .into_iter()
         .find(|mode| args.take(mode))
         .ok_or("ERR mode must be")?;
-    let (mut texts, mut count, mut is_forced) = (Err(SYNTAX), None, false);
+    let mut texts = Err(SYNTAX);
+    let mut count = None;
+    let mut is_forced = false;
     while let Some(option) = args.option() {
         match option.as_str() {
             "FORCE" => is_forced = true,
@@ -319,8 +334,10 @@ fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     }
     require((3..=6).contains(&args.len()), SYNTAX)?;
     let idle = if args.take("IDLE") { args.integer()? } else { 0 };
-    let (ends, count) = (args.words(2)?, args.integer()?.try_into().unwrap_or(0));
-    let (range, clock) = (bounds(&ends[0], &ends[1])?, keys.clock);
+    let ends = args.words(2)?;
+    let count = args.integer()?.try_into().unwrap_or(0);
+    let range = bounds(&ends[0], &ends[1])?;
+    let clock = keys.clock;
     let group = Opened::new(names, keys, NO_GROUP)?.group;
     if idle > 0 && !clock.is_exact {
         return Ok(Answer::Any);
@@ -363,8 +380,8 @@ struct Claim {
 
 impl Claim {
     fn parse(args: &mut Args<'_>, now: i64) -> Parsed<Self> {
-        let (owner, idle) =
-            (args.word()?.to_vec(), args.integer().map_err(|_| "ERR Invalid min-idle")?);
+        let owner = args.word()?.to_vec();
+        let idle = args.integer().map_err(|_| "ERR Invalid min-idle")?;
         Ok(Self { owner, idle, now, ..Self::default() })
     }
 
@@ -386,7 +403,8 @@ impl Claim {
 }
 
 fn claim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (mut it, clock) = (Opened::new([args.word()?, args.word()?], keys, NO_GROUP)?, keys.clock);
+    let mut it = Opened::new([args.word()?, args.word()?], keys, NO_GROUP)?;
+    let clock = keys.clock;
     let mut claim = Claim::parse(&mut args, clock.now)?;
     let ids: Vec<_> = args.rest().iter().map_while(|text| id(text).ok()).collect();
     args.words(ids.len())?;
@@ -415,9 +433,10 @@ fn claim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 fn claim_next(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     const BAD_COUNT: &str = "ERR COUNT must be > 0";
-    let (names, mut claim) =
-        ([args.word()?, args.word()?], Claim::parse(&mut args, keys.clock.now)?);
-    let (first, mut count) = (bound(args.word()?, true)?, 100);
+    let names = [args.word()?, args.word()?];
+    let mut claim = Claim::parse(&mut args, keys.clock.now)?;
+    let first = bound(args.word()?, true)?;
+    let mut count = 100;
     while let Some(option) = args.option() {
         match option.as_str() {
             "JUSTID" => claim.just_ids = true,
@@ -430,7 +449,8 @@ fn claim_next(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     it.group.see(&claim.owner, claim.now);
     let mut rest =
         it.group.pending.range(first..).map(|(id, _)| *id).collect::<Vec<_>>().into_iter();
-    let (mut taken, mut gone) = (Vec::new(), Vec::new());
+    let mut taken = Vec::new();
+    let mut gone = Vec::new();
     for id in rest.by_ref().take(10 * count) {
         gone.extend((!it.stream.entries.contains_key(&id)).then(|| shown(id)));
         taken.extend(claim.take(id, &mut it));
@@ -447,8 +467,8 @@ fn claim_next(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn describe_consumers(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (group, clock) =
-        (Opened::new([args.word()?, args.word()?], keys, NO_KEY)?.group, keys.clock);
+    let group = Opened::new([args.word()?, args.word()?], keys, NO_KEY)?.group;
+    let clock = keys.clock;
     Ok(Answer::array(group.consumers.iter().map(|(name, consumer)| {
         Answer::map([
             ("name", Answer::bulk(name)),
@@ -477,7 +497,8 @@ fn describe_stream(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let count = if is_full && args.len() == 2 && args.take("COUNT") { args.integer()? } else { 10 };
     require(args.is_empty(), "ERR unknown subcommand or wrong number of arguments")?;
     let most = if count == 0 { usize::MAX } else { count.try_into().unwrap_or(10) };
-    let (len, ids) = (stream.entries.len(), || stream.entries.keys().copied());
+    let len = stream.entries.len();
+    let ids = || stream.entries.keys().copied();
     let mut fields = vec![
         ("length", Answer::count(len)),
         ("radix-tree-keys", Answer::count(len.div_ceil(100))),

@@ -54,7 +54,8 @@ fn get_many(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, pairs) = (args.word()?, args.pairs(ARITY)?);
+    let name = args.word()?;
+    let pairs = args.pairs(ARITY)?;
     let mut hash: Hash = keys.get(name)?;
     let before = hash.len();
     for [field, value] in pairs.iter().cloned() {
@@ -75,7 +76,8 @@ fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 /// Changes the value of `key field`, and keeps its deadline.
 fn change(mut args: Args<'_>, value: Bytes, keys: &mut Keys<'_>) -> Parsed<()> {
-    let (name, field) = (args.word()?, args.word()?);
+    let name = args.word()?;
+    let field = args.word()?;
     let mut hash: Hash = keys.get(name)?;
     let deadline = hash.get(field).and_then(|old| old.deadline);
     hash.insert(field.to_vec(), Field { value, deadline });
@@ -112,7 +114,8 @@ fn random(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 /// `count [option]` of HRANDFIELD and ZRANDMEMBER.
 pub(super) fn count_of_random(args: &mut Args<'_>, option: &str) -> Parsed<(i64, bool)> {
-    let (count, has_option) = (args.integer()?, args.take(option));
+    let count = args.integer()?;
+    let has_option = args.take(option);
     args.end()?;
     require(!has_option || count >= -(i64::MAX / 2), "ERR value is out of range")?;
     Ok((count, has_option))
@@ -158,7 +161,8 @@ fn get_and_end(
     deadline: impl Fn(&Field) -> Option<i64>,
     keys: &mut Keys<'_>,
 ) -> Outcome {
-    let (mut hash, mut values) = (keys.get::<Hash>(name)?, Vec::new());
+    let mut hash = keys.get::<Hash>(name)?;
+    let mut values = Vec::new();
     for name in names {
         let old = hash.remove(name);
         values.push(Answer::maybe(old.as_ref().map(|old| &old.value)));
@@ -187,7 +191,8 @@ fn set_and_expire(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let Options { words, expiry, must_exist } =
         Options::parse(args, 2, keys.clock).map_err(|_| "ERR")?;
-    let (mut hash, pairs) = (keys.get::<Hash>(name)?, words.as_chunks().0);
+    let mut hash = keys.get::<Hash>(name)?;
+    let pairs = words.as_chunks().0;
     if must_exist
         .is_some_and(|must| pairs.iter().any(|[field, _]| hash.contains_key(field) != must))
     {

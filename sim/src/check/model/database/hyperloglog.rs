@@ -53,7 +53,9 @@ impl Sketch {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let is_dense = bytes[4] == 0;
-        let (mut at, mut body, mut registers) = (0, &bytes[HEADER..], Vec::new());
+        let mut at = 0;
+        let mut body = &bytes[HEADER..];
+        let mut registers = Vec::new();
         while !body.is_empty() {
             let (values, count, used) = match *body {
                 [a, b, c, ..] if is_dense => {
@@ -68,7 +70,8 @@ impl Sketch {
                 _ => return None,
             };
             registers.extend((at..at + count).zip(values).filter(|(_, value)| *value > 0));
-            (at, body) = (at + count, &body[used..]);
+            at += count;
+            body = &body[used..];
         }
         let is_valid = at == REGISTERS && registers.iter().all(|(_, value)| *value <= 51);
         is_valid.then(|| Self { registers: registers.into_iter().collect(), is_dense })
@@ -77,7 +80,8 @@ impl Sketch {
     /// The header has no valid count, because PFCOUNT stores none.
     fn encode(&self) -> Bytes {
         let header = |encoding| [&b"HYLL"[..], &[encoding], &[0; 10], &[128]].concat();
-        let (mut bytes, mut next) = (header(1), 0);
+        let mut bytes = header(1);
+        let mut next = 0;
         for (&at, &value) in self.registers.iter().chain([(&REGISTERS, &0)]) {
             match at - next {
                 0 => {}
@@ -109,10 +113,12 @@ impl Sketch {
     fn estimate(&self) -> i64 {
         let all = f64::from(REGISTERS as u32);
         let mut empty = 1.0 - f64::from(self.registers.len() as u32) / all;
-        let (mut sigma, mut factor) = (empty, 1.0);
+        let mut sigma = empty;
+        let mut factor = 1.0;
         for _ in 0..64 {
             empty *= empty;
-            (sigma, factor) = (sigma + empty * factor, factor * 2.0);
+            sigma += empty * factor;
+            factor *= 2.0;
         }
         let sum: f64 = self.registers.values().map(|value| 0.5_f64.powi((*value).into())).sum();
         (0.5 / std::f64::consts::LN_2 * all * all / (sum + all * sigma)).round() as i64

@@ -65,7 +65,9 @@ fn copy_to(name: &[u8], target: Place, replaces: bool, keys: &mut Keys<'_>) -> b
 }
 
 fn copy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, mut target, mut replaces) = (args.word()?, keys.place(args.word()?), false);
+    let name = args.word()?;
+    let mut target = keys.place(args.word()?);
+    let mut replaces = false;
     while let Some(option) = args.option() {
         match option.as_str() {
             "REPLACE" => replaces = true,
@@ -78,13 +80,15 @@ fn copy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn move_key(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, target) = (args.word()?, keyspace(&mut args)?);
+    let name = args.word()?;
+    let target = keyspace(&mut args)?;
     require(target != keys.keyspace, SAME)?;
     Ok(Answer::flag(copy_to(name, (target, name.to_vec()), false, keys) && keys.remove(name)))
 }
 
 fn rename(mut args: Args<'_>, keys: &mut Keys<'_>, replaces: bool) -> Outcome {
-    let (name, target) = (args.word()?, args.word()?);
+    let name = args.word()?;
+    let target = args.word()?;
     require(keys.has(name), NO_KEY)?;
     let moves = name != target && copy_to(name, keys.place(target), replaces, keys);
     Ok(Answer::flag(moves && keys.remove(name)))
@@ -110,7 +114,8 @@ fn flush(mut args: Args<'_>, keys: &mut Keys<'_>, only: Option<u8>) -> Outcome {
 }
 
 fn swap(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (one, other) = (keyspace(&mut args), keyspace(&mut args));
+    let one = keyspace(&mut args);
+    let other = keyspace(&mut args);
     let (one, other) = one.ok().zip(other.ok()).ok_or("ERR")?;
     let swapped = |own| {
         if own == one {
@@ -125,8 +130,12 @@ fn swap(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn restore(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, mut life, bytes) = (args.word()?, Args::new(args.words(1)?), args.word()?);
-    let (mut replaces, mut unit, mut usage) = (false, "PX", None);
+    let name = args.word()?;
+    let mut life = Args::new(args.words(1)?);
+    let bytes = args.word()?;
+    let mut replaces = false;
+    let mut unit = "PX";
+    let mut usage = None;
     while let Some(option) = args.option() {
         match option.as_str() {
             "REPLACE" => replaces = true,

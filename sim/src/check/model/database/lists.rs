@@ -99,7 +99,8 @@ fn pop_many(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 /// `source target [from to] [timeout]`.
 fn move_between(mut args: Args<'_>, keys: &mut Keys<'_>, ends: Option<(End, End)>) -> Outcome {
-    let (source, target) = (args.word()?, args.word()?);
+    let source = args.word()?;
+    let target = args.word()?;
     let (from, to) = match ends {
         Some(ends) => ends,
         None => (args.either("LEFT", "RIGHT")?, args.either("LEFT", "RIGHT")?),
@@ -118,7 +119,9 @@ fn move_between(mut args: Args<'_>, keys: &mut Keys<'_>, ends: Option<(End, End)
 }
 
 fn range(mut args: Args<'_>, keys: &Keys<'_>) -> Parsed<List> {
-    let (name, start, stop) = (args.word()?, args.integer()?, args.integer()?);
+    let name = args.word()?;
+    let start = args.integer()?;
+    let stop = args.integer()?;
     let list: List = keys.get(name)?;
     Ok(list[positions(start, stop, list.len())].to_vec())
 }
@@ -131,7 +134,8 @@ fn element(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
-    let (mut list, index) = (keys.find::<List>(name)?.ok_or(NO_KEY)?, args.integer()?);
+    let mut list = keys.find::<List>(name)?.ok_or(NO_KEY)?;
+    let index = args.integer()?;
     let at = positions(index, index, list.len()).next().ok_or("ERR index out of range")?;
     list[at] = args.word()?.to_vec();
     keys.update(name, list);
@@ -139,7 +143,9 @@ fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn insert(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, is_after, pivot) = (args.word()?, args.either("AFTER", "BEFORE")?, args.word()?);
+    let name = args.word()?;
+    let is_after = args.either("AFTER", "BEFORE")?;
+    let pivot = args.word()?;
     let Some(mut list) = keys.find::<List>(name)? else { return Ok(Answer::Integer(0)) };
     let Some(at) = list.iter().position(|it| it == pivot) else { return Ok(Answer::Integer(-1)) };
     list.insert(at + usize::from(is_after), args.word()?.to_vec());
@@ -160,7 +166,9 @@ fn limit(count: u64) -> usize {
 }
 
 fn remove(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, count, element) = (args.word()?, args.integer()?, args.word()?);
+    let name = args.word()?;
+    let count = args.integer()?;
+    let element = args.word()?;
     let list: List = keys.get(name)?;
     let mut gone = matches(&list, element, count >= 0, usize::MAX);
     gone.truncate(limit(count.unsigned_abs()));
@@ -170,8 +178,11 @@ fn remove(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn find(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, element) = (args.word()?, args.word()?);
-    let (mut rank, mut count, mut most) = (1, None, 0);
+    let name = args.word()?;
+    let element = args.word()?;
+    let mut rank = 1;
+    let mut count = None;
+    let mut most = 0;
     while let Some(option) = args.option() {
         match option.as_str() {
             "RANK" => rank = args.integer()?,

@@ -65,7 +65,9 @@ impl<'a> Bound<'a> {
 /// The members in `key start stop`. `None` for names among different scores: Redis does not specify
 /// those.
 fn select(mut args: Args<'_>, keys: &Keys<'_>, by: By, rises: bool) -> Parsed<Option<Ranked>> {
-    let (name, start, stop) = (args.word()?, args.word()?, args.word()?);
+    let name = args.word()?;
+    let start = args.word()?;
+    let stop = args.word()?;
     if by == By::Rank {
         let (start, stop) = integer(start).zip(integer(stop)).ok_or(NOT_INTEGER)?;
         let all = ranked(keys.get(name)?, rises);
@@ -95,7 +97,8 @@ fn query(
 ) -> Parsed<(Option<Ranked>, bool)> {
     let mut options = Args::new(&args.rest()[3..]);
     let (mut by, mut rises) = fixed.unzip();
-    let (mut with_scores, mut limit) = (false, None);
+    let mut with_scores = false;
+    let mut limit = None;
     while let Some(option) = options.option() {
         match option.as_str() {
             "WITHSCORES" if shows => with_scores = true,

@@ -66,7 +66,8 @@ fn cursor(args: &mut Args<'_>) -> Parsed<bool> {
 }
 
 fn scan(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (begins, options) = (cursor(&mut args)?, Options::parse(args, &["TYPE"])?);
+    let begins = cursor(&mut args)?;
+    let options = Options::parse(args, &["TYPE"])?;
     let is_wanted =
         |name: &str| options.kind.is_none_or(|it| it.eq_ignore_ascii_case(name.as_bytes()));
     let wanted = keys.all().filter(|(_, item)| is_wanted(item.value.type_name()));
@@ -75,7 +76,8 @@ fn scan(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 /// All names of the range. Only the judge knows which of them a page across partitions needs.
 fn key_range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (min, max) = (args.word()?, args.word()?);
+    let min = args.word()?;
+    let max = args.word()?;
     let is_bound = |word: &[u8]| matches!(word, b"-" | b"+" | [b'[' | b'(', ..]);
     require(is_bound(min) && is_bound(max), "ERR min or max not valid string range item")?;
     if !args.is_empty() {
@@ -99,7 +101,8 @@ fn scan_value<T: Type>(
     known: &[&str],
     elements: fn(T) -> Elements,
 ) -> Outcome {
-    let (name, begins) = (args.word()?, cursor(&mut args)?);
+    let name = args.word()?;
+    let begins = cursor(&mut args)?;
     let Some(value) = keys.find(name)? else { return Ok(Answer::Page(Vec::new(), begins)) };
     Ok(Options::parse(args, known)?.page(elements(value), begins))
 }

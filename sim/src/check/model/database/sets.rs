@@ -52,7 +52,8 @@ fn combine(names: &[Bytes], keys: &Keys<'_>, operation: Operation) -> Parsed<Set
 }
 
 fn store(mut args: Args<'_>, keys: &mut Keys<'_>, operation: Operation) -> Outcome {
-    let (target, result) = (args.word()?, combine(args.rest(), keys, operation)?);
+    let target = args.word()?;
+    let result = combine(args.rest(), keys, operation)?;
     let answer = Answer::count(result.len());
     keys.replace(target, result);
     Ok(answer)
@@ -75,9 +76,12 @@ pub(super) fn limit_of_count(mut args: Args<'_>) -> Parsed<usize> {
 }
 
 fn move_member(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (source, target, member) = (args.word()?, args.word()?, args.word()?);
+    let source = args.word()?;
+    let target = args.word()?;
+    let member = args.word()?;
     let Some(mut from) = keys.find::<Set>(source)? else { return Ok(Answer::flag(false)) };
-    let (mut to, moves) = (keys.get::<Set>(target)?, from.remove(member));
+    let mut to = keys.get::<Set>(target)?;
+    let moves = from.remove(member);
     if moves && source != target {
         to.insert(member.to_vec());
         keys.update(source, from);

@@ -83,7 +83,8 @@ fn look_up(pattern: &[u8], element: &[u8], keys: &Keys<'_>) -> Option<Bytes> {
 }
 
 fn sort(mut args: Args<'_>, keys: &mut Keys<'_>, may_store: bool) -> Outcome {
-    let (name, mut options) = (args.word()?, Options::parse(args, may_store)?);
+    let name = args.word()?;
+    let mut options = Options::parse(args, may_store)?;
     let (mut elements, mut is_specified) = match keys.item(name).map(|item| item.value.clone()) {
         None => (List::new(), true),
         Some(Value::List(list)) => (list, true),

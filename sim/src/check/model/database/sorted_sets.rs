@@ -74,7 +74,8 @@ fn score(set: &SortedSet, member: &[u8]) -> Answer {
 }
 
 pub(super) fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, known) = (args.word()?, ["NX", "XX", "GT", "LT", "CH", "INCR"]);
+    let name = args.word()?;
+    let known = ["NX", "XX", "GT", "LT", "CH", "INCR"];
     let options: Vec<_> =
         std::iter::from_fn(|| known.into_iter().find(|it| args.take(it))).collect();
     let [only_new, only_old, only_higher, only_lower, counts_changes, adds] =
@@ -85,8 +86,10 @@ pub(super) fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(conditions <= 1, "ERR GT, LT, and/or NX options at the same time")?;
     require(!adds || pairs.len() == 1, "ERR INCR option supports a single")?;
     let scores = pairs.iter().map(|[score, _]| float(score)).collect::<Option<Vec<_>>>();
-    let (scores, mut set) = (scores.ok_or(NOT_FLOAT)?, keys.get::<SortedSet>(name)?);
-    let (mut count, mut last) = (0, Answer::Null);
+    let scores = scores.ok_or(NOT_FLOAT)?;
+    let mut set = keys.get::<SortedSet>(name)?;
+    let mut count = 0;
+    let mut last = Answer::Null;
     for ([_, member], score) in pairs.iter().zip(scores) {
         let old = set.get(member).copied();
         if if old.is_some() { only_new } else { only_old } {
@@ -114,7 +117,8 @@ fn remove(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn rank(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
-    let (name, member) = (args.word()?, args.word()?);
+    let name = args.word()?;
+    let member = args.word()?;
     require(args.len() <= 1, super::args::ARITY)?;
     let with_score = args.take("WITHSCORE");
     let all = ranked(args.end().and_then(|()| keys.get(name))?, rises);
@@ -191,7 +195,9 @@ fn combine(
     shows: bool,
 ) -> Parsed<(SortedSet, bool)> {
     let sets = sources(&mut args, keys)?;
-    let (mut weights, mut with_scores, mut only_counts) = (vec![1.0; sets.len()], false, false);
+    let mut weights = vec![1.0; sets.len()];
+    let mut with_scores = false;
+    let mut only_counts = false;
     let mut aggregate: fn(f64, f64) -> f64 = |one, other| one + other;
     while let Some(option) = args.option() {
         match option.as_str() {
@@ -240,14 +246,16 @@ fn show(args: Args<'_>, keys: &mut Keys<'_>, operation: Operation) -> Outcome {
 }
 
 fn store(mut args: Args<'_>, keys: &mut Keys<'_>, operation: Operation) -> Outcome {
-    let (target, (result, _)) = (args.word()?, combine(args, keys, operation, false)?);
+    let target = args.word()?;
+    let (result, _) = combine(args, keys, operation, false)?;
     let answer = Answer::count(result.len());
     keys.replace(target, result);
     Ok(answer)
 }
 
 fn count_common(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (sets, limit) = (sources(&mut args, keys)?, limit_of_count(args)?);
+    let sets = sources(&mut args, keys)?;
+    let limit = limit_of_count(args)?;
     let common = sets[0].keys().filter(|member| sets.iter().all(|set| set.contains_key(*member)));
     Ok(Answer::count(common.count().min(limit)))
 }

@@ -127,7 +127,8 @@ impl Trim {
         let Ok(by_length) = args.either("MAXLEN", "MINID") else { return Ok(false) };
         require(self.most.is_none() && self.least.is_none(), SYNTAX)?;
         let sign = if args.len() >= 2 { args.either("~", "=").ok() } else { None };
-        (self.has_sign, self.is_rough) = (sign.is_some(), sign == Some(true));
+        self.has_sign = sign.is_some();
+        self.is_rough = sign == Some(true);
         if by_length {
             self.most = Some(args.at_least(0, "ERR")?);
         } else {
@@ -189,7 +190,9 @@ impl Trim {
 }
 
 fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, mut trim, mut creates) = (args.word()?, Trim::default(), true);
+    let name = args.word()?;
+    let mut trim = Trim::default();
+    let mut creates = true;
     loop {
         if args.take("NOMKSTREAM") {
             creates = false;
@@ -216,14 +219,16 @@ fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     };
     require(id >= next, "ERR The ID specified in XADD is equal or smaller")?;
     stream.entries.insert(id, args.rest().to_vec());
-    (stream.last, stream.added) = (id, stream.added + 1);
+    stream.last = id;
+    stream.added += 1;
     trim.run(&mut stream, keys.database.1, true);
     keys.update(name, stream);
     Ok(shown(id))
 }
 
 fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, mut trim) = (args.word()?, Trim::default());
+    let name = args.word()?;
+    let mut trim = Trim::default();
     while trim.take(&mut args)? {}
     args.end().and_then(|()| trim.check(true))?;
     let Some(mut stream) = keys.find(name)? else { return Ok(Answer::Integer(0)) };
@@ -243,8 +248,11 @@ fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn delete_by_policy(mut args: Args<'_>, keys: &mut Keys<'_>, acknowledges: bool) -> Outcome {
-    let (name, group) = (args.word()?, args.words(acknowledges.into())?.first());
-    let (stream, mut policy, mut texts) = (keys.find::<Stream>(name)?, None, Err(SYNTAX));
+    let name = args.word()?;
+    let group = args.words(acknowledges.into())?.first();
+    let stream = keys.find::<Stream>(name)?;
+    let mut policy = None;
+    let mut texts = Err(SYNTAX);
     while !args.is_empty() {
         if !take_policy(&mut policy, &mut args) {
             require(args.take("IDS"), SYNTAX)?;
@@ -275,7 +283,10 @@ fn delete_by_policy(mut args: Args<'_>, keys: &mut Keys<'_>, acknowledges: bool)
 
 fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     const SMALLER: &str = "ERR The ID specified in XSETID is smaller than";
-    let (name, last, mut added, mut deleted) = (args.word()?, id(args.word()?)?, None, FIRST);
+    let name = args.word()?;
+    let last = id(args.word()?)?;
+    let mut added = None;
+    let mut deleted = FIRST;
     while let Some(option) = args.option() {
         match option.as_str() {
             "ENTRIESADDED" => added = Some(args.at_least(0, "ERR")?),
@@ -287,14 +298,18 @@ fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut stream = keys.find::<Stream>(name)?.ok_or(NO_KEY)?;
     require(stream.entries.keys().chain([&stream.deleted]).all(|id| last >= *id), SMALLER)?;
     require(added.is_none_or(|it| it >= stream.entries.len()), "ERR The entries_added specified")?;
-    (stream.last, stream.added) = (last, added.map_or(stream.added, |added| added as u64));
+    stream.last = last;
+    stream.added = added.map_or(stream.added, |added| added as u64);
     stream.deleted = if deleted == FIRST { stream.deleted } else { deleted };
     keys.update(name, stream);
     Ok(Answer::OK)
 }
 
 fn range(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
-    let (name, start, stop, mut count) = (args.word()?, args.word()?, args.word()?, usize::MAX);
+    let name = args.word()?;
+    let start = args.word()?;
+    let stop = args.word()?;
+    let mut count = usize::MAX;
     let range = if rises { bounds(start, stop)? } else { bounds(stop, start)? };
     while args.take("COUNT") {
         count = args.integer()?.try_into().unwrap_or(0);
@@ -321,7 +336,9 @@ pub(super) struct Reading<'a> {
 
 impl<'a> Reading<'a> {
     pub(super) fn parse(mut args: Args<'a>, for_group: bool) -> Parsed<Self> {
-        let (mut count, mut reader, mut needs_ack) = (usize::MAX, &[][..], true);
+        let mut count = usize::MAX;
+        let mut reader = &[][..];
+        let mut needs_ack = true;
         let mut min_idle = None;
         loop {
             match args.option().ok_or(SYNTAX)?.as_str() {
@@ -357,7 +374,8 @@ pub(super) fn served(rows: Vec<Vec<Answer>>) -> Answer {
 }
 
 fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (reading, mut rows) = (Reading::parse(args, false)?, Vec::new());
+    let reading = Reading::parse(args, false)?;
+    let mut rows = Vec::new();
     for (name, after) in reading.streams {
         let stream: Stream = keys.get(name)?;
         let ids = match after.as_slice() {

@@ -116,7 +116,8 @@ fn compare(comparison: &str, value: Option<Bytes>, given: &[u8]) -> Parsed<bool>
 }
 
 fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, value) = (args.word()?, args.word()?);
+    let name = args.word()?;
+    let value = args.word()?;
     let options = Options::parse(args, &[["NX", "XX", "GET", "KEEPTTL"], COMPARISONS].concat())?;
     let deadline = options.deadline(name, keys)?;
     let old = if options.gets { text(name, keys)? } else { None };
@@ -128,7 +129,8 @@ fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn set_expiring(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
-    let (name, deadline) = (args.word()?, keys.clock.deadline_of_string(unit, args.word()?)?);
+    let name = args.word()?;
+    let deadline = keys.clock.deadline_of_string(unit, args.word()?)?;
     keys.set(name, Value::String(args.word()?.to_vec()), Some(deadline));
     Ok(Answer::OK)
 }
@@ -166,7 +168,8 @@ fn get_and_delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn get_and_expire(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, options) = (args.word()?, Options::parse(args, &["PERSIST"])?);
+    let name = args.word()?;
+    let options = Options::parse(args, &["PERSIST"])?;
     let Some(value) = text(name, keys)? else { return Ok(Answer::Null) };
     if options.expiry.is_some() {
         keys.set(name, Value::String(value.clone()), options.deadline(name, keys)?);
@@ -202,16 +205,21 @@ fn append(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, start, stop) = (args.word()?, args.integer()?, args.integer()?);
+    let name = args.word()?;
+    let start = args.integer()?;
+    let stop = args.integer()?;
     let value: Bytes = keys.get(name)?;
     let is_reversed = stop < start && start < 0;
     Ok(Answer::bulk(if is_reversed { &[] } else { &value[offsets(start, stop, value.len())] }))
 }
 
 fn set_range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, start, part) = (args.word()?, args.integer()?, args.word()?);
+    let name = args.word()?;
+    let start = args.integer()?;
+    let part = args.word()?;
     let start = usize::try_from(start).map_err(|_| "ERR offset is out of range")?;
-    let (mut value, end) = (keys.get::<Bytes>(name)?, start + part.len());
+    let mut value = keys.get::<Bytes>(name)?;
+    let end = start + part.len();
     if !part.is_empty() {
         require(end <= 512 << 20, "ERR string exceeds maximum allowed size")?;
         value.resize(value.len().max(end), 0);
@@ -252,8 +260,12 @@ pub(super) fn sum_of_floats(one: &[u8], other: &[u8]) -> Parsed<Option<Bytes>> {
 /// LCS. Of several longest subsequences, Redis takes the one that this walk finds.
 fn common_subsequence(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut string = || keys.get::<Bytes>(args.word()?).map_err(|_| "ERR The specified keys must");
-    let (one, other) = (string()?, string()?);
-    let (mut only_length, mut lists, mut with_length, mut shortest) = (false, false, false, 0);
+    let one = string()?;
+    let other = string()?;
+    let mut only_length = false;
+    let mut lists = false;
+    let mut with_length = false;
+    let mut shortest = 0;
     while let Some(option) = args.option() {
         match option.as_str() {
             "LEN" => only_length = true,
@@ -293,10 +305,13 @@ fn common_positions(one: &[u8], other: &[u8]) -> Vec<(usize, usize)> {
             };
         }
     }
-    let (mut row, mut column, mut pairs) = (one.len(), other.len(), Vec::new());
+    let mut row = one.len();
+    let mut column = other.len();
+    let mut pairs = Vec::new();
     while row > 0 && column > 0 {
         if one[row - 1] == other[column - 1] {
-            (row, column) = (row - 1, column - 1);
+            row -= 1;
+            column -= 1;
             pairs.push((row, column));
         } else if longest[row - 1][column] > longest[row][column - 1] {
             row -= 1;

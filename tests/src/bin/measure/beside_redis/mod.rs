@@ -139,7 +139,8 @@ struct Figures {
 
 pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
     for program in arguments.baseline.as_deref().into_iter().chain([arguments.program.path()]) {
-        let (file, output) = (program.display(), Command::new(program).arg("--version").output());
+        let file = program.display();
+        let output = Command::new(program).arg("--version").output();
         let output = output.map_err(|error| format!("{file} cannot be started: {error}"))?;
         println!("{}: {file}", String::from_utf8_lossy(&output.stdout).trim());
     }
@@ -218,7 +219,8 @@ fn share(load: Load, setting: Setting) -> u64 {
 /// Shows the mean and the p99 latency of one client, which no batching may raise.
 fn show_lone_client(table: &Table, all: &[Service]) -> Result<(), Failure> {
     for (test, label) in LONE {
-        let (mut cells, mut means) = (vec![format!("{label}: mean, p99")], Vec::new());
+        let mut cells = vec![format!("{label}: mean, p99")];
+        let mut means = Vec::new();
         for service in all {
             let speed = speed_of(service.port, 2_000, &["-c", "1", "-t", test])?;
             means.push(1e6 / speed.per_second);

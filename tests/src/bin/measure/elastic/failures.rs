@@ -21,11 +21,13 @@ const GRACE: Duration = Duration::from_secs(10);
 pub(super) fn death(program: &Program, report: &mut Report) -> Result<(), Failure> {
     let mut run = filled(Launch::new(program, 5, &format!("--grace-s {}", GRACE.as_secs())), KEYS)?;
     run.during("two kills", |cluster| {
-        let (layout, before) = (ring::settled(cluster, 0), ring::number(cluster, "moved"));
+        let layout = ring::settled(cluster, 0);
+        let before = ring::number(cluster, "moved");
         let begun = Instant::now();
         cluster.kill(&[0]);
         ring::settled(cluster, layout.epoch() + 1);
-        let (took, copies) = (begun.elapsed(), ring::number(cluster, "live-copies"));
+        let took = begun.elapsed();
+        let copies = ring::number(cluster, "live-copies");
         report
             .check(copies == 3, format!("node 1 is killed: {copies} live copies after {took:.1?}"));
         report.moved(cluster, "it is replaced", before, layout.held(0).len());
@@ -72,7 +74,8 @@ pub(super) fn zones(program: &Program, report: &mut Report) -> Result<(), Failur
             held.sort_unstable();
             report.check(held.into_iter().eq(1..=16), format!("{zone} has each partition once"));
         }
-        let (east, begun) = ([0, 3, 6], Instant::now());
+        let east = [0, 3, 6];
+        let begun = Instant::now();
         ring::command(cluster, &["set", "leaders-zone", "east", "--wait"])?;
         let led = |at| cluster.led_by(at);
         until("east leads", || (east.map(led).iter().sum::<u64>() == 16).then_some(()));

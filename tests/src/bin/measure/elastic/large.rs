@@ -28,13 +28,15 @@ pub(super) fn partitions(program: &Program, report: &mut Report) -> Result<(), F
     let scanner = &mut connect(&cluster.url(2))?;
     for count in [256, 16] {
         run.during("resharding", |cluster| {
-            let (mut cursor, mut met) = (0, BTreeSet::new());
+            let mut cursor = 0;
+            let mut met = BTreeSet::new();
             while met.len() < MANY as usize / 3 {
                 cursor = scan(scanner, cursor, &mut met)?;
             }
             let begun = Instant::now();
             ring::change(cluster, &["set", "partitions", &count.to_string()]);
-            let (took, now) = (begun.elapsed(), ring::number(cluster, "partitions"));
+            let took = begun.elapsed();
+            let now = ring::number(cluster, "partitions");
             report.check(now == count, format!("{now} partitions after {took:.1?}"));
             while cursor != 0 {
                 cursor = scan(scanner, cursor, &mut met)?;

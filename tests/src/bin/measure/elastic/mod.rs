@@ -75,7 +75,8 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     if wanted.only == Some(Story::Notices) && !wanted.clients {
         return Err("this story needs --clients".into());
     }
-    let (program, mut report) = (&wanted.program, Report::default());
+    let program = &wanted.program;
+    let mut report = Report::default();
     if let Some(rounds) = wanted.kill {
         let launch = Launch { events: vec![Event::KillInMove], ..Launch::new(program, 4, "") };
         let mut run = filled(launch, KEYS)?;

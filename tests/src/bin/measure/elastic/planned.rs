@@ -34,7 +34,8 @@ pub(super) fn grow(program: &Program, report: &mut Report) -> Result<(), Failure
         cluster.join("")?;
         cluster.join("")?;
         ring::settled(cluster, 0);
-        let (took, copies) = (begun.elapsed(), ring::number(cluster, "live-copies"));
+        let took = begun.elapsed();
+        let copies = ring::number(cluster, "live-copies");
         report.check(copies == 3, format!("{copies} copies"));
         Report::took("they are there after", took, Duration::from_secs(30));
         Ok(())
@@ -75,7 +76,8 @@ pub(super) fn replace(
     })?;
     run.during("four drains", |cluster| {
         for at in 0..4 {
-            let (node, before) = ((at + 1).to_string(), ring::number(cluster, "moved"));
+            let node = (at + 1).to_string();
+            let before = ring::number(cluster, "moved");
             let held = ring::settled(cluster, 0).held(at).len();
             ring::change(cluster, &["drain", &node]);
             report.moved(cluster, &format!("node {node} is drained"), before, held);

@@ -34,8 +34,10 @@ pub(super) fn run(program: &Program, megabytes: u32, report: &mut Report) -> Res
 
 /// Measures the speed, and the memory of the sender.
 fn copy_at_once(cluster: &mut Nodes, megabytes: u32, report: &mut Report) -> Result<(), Failure> {
-    let (url, sender) = (cluster.url(0), cluster.process(0));
-    let (before, begun) = (resident_bytes(sender), Instant::now());
+    let url = cluster.url(0);
+    let sender = cluster.process(0);
+    let before = resident_bytes(sender);
+    let begun = Instant::now();
     let mut most = before;
     cluster.join("")?;
     while Layout::at(cluster, 0).is_changing(2) {
@@ -51,8 +53,10 @@ fn copy_at_once(cluster: &mut Nodes, megabytes: u32, report: &mut Report) -> Res
 /// Measures the cost for clients. The speed of a disk drifts, and each finished move adds a copy to
 /// write. So seconds at the default speed alternate with calm ones, at 1 MB a second.
 fn copy_with_breaks(cluster: &Cluster) -> Result<(), Failure> {
-    let (url, usual) = (cluster.url(0), ring::number(cluster, "move-mb").to_string());
-    let (mut calm, mut moving) = (Waits::default(), Waits::default());
+    let url = cluster.url(0);
+    let usual = ring::number(cluster, "move-mb").to_string();
+    let mut calm = Waits::default();
+    let mut moving = Waits::default();
     ring::begin(cluster, &["undrain", "2"]);
     while moving.0.is_empty() || Layout::at(cluster, 0).is_changing(2) {
         for (speed, waits) in [("1", &mut calm), (usual.as_str(), &mut moving)] {
@@ -60,7 +64,8 @@ fn copy_with_breaks(cluster: &Cluster) -> Result<(), Failure> {
             (0..ROUNDS_IN_A_ROW).try_for_each(|_| waits.add_round(&url))?;
         }
     }
-    let (rate, p99) = (moving.rate() / calm.rate(), moving.p99().div_duration_f64(calm.p99()));
+    let rate = moving.rate() / calm.rate();
+    let p99 = moving.p99().div_duration_f64(calm.p99());
     let result = format!("throughput meanwhile: {rate:.2} of {:.0} a second", calm.rate());
     Report::time(&result, "0.8", rate >= 0.8);
     Report::time(&format!("p99 meanwhile: {p99:.2} times {:.1?}", calm.p99()), "2", p99 <= 2.0);
@@ -74,14 +79,17 @@ pub(super) fn under_writes(program: &Program, report: &mut Report) -> Result<(),
     let mut cluster = Launch::new(program, 1, "").start()?;
     let mut connection = connect(&cluster.url(0))?;
     (0..MEGABYTES).progress().try_for_each(|at| write_megabyte(at, &mut connection))?;
-    let (begun, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
+    let begun = Instant::now();
+    let mut written = 0;
+    let mut longest = Duration::ZERO;
     cluster.join("")?;
     while Layout::at(&cluster, 0).is_changing(2) {
         let due = begun + Duration::from_secs(written.into()) / MEGABYTES_A_SECOND;
         std::thread::park_timeout(due.saturating_duration_since(Instant::now()));
         let sent = Instant::now();
         write_megabyte(written % MEGABYTES, &mut connection)?;
-        (written, longest) = (written + 1, longest.max(sent.elapsed()));
+        written += 1;
+        longest = longest.max(sent.elapsed());
     }
     let seconds = begun.elapsed().as_secs_f64();
     show_speed(&cluster, MEGABYTES, f64::from(MEGABYTES) / seconds);
@@ -113,7 +121,9 @@ struct Waits(Vec<Duration>);
 impl Waits {
     fn add_round(&mut self, url: &str) -> RedisResult<()> {
         let write = || {
-            let (mut connection, mut waits, begun) = (connect(url)?, Vec::new(), Instant::now());
+            let mut connection = connect(url)?;
+            let mut waits = Vec::new();
+            let begun = Instant::now();
             while begun.elapsed() < ROUND {
                 let sent = Instant::now();
                 cmd("SET").arg(format!("key:{}", waits.len())).arg(1).exec(&mut connection)?;

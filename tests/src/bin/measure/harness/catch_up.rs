@@ -108,7 +108,8 @@ struct Report {
 impl CatchUp {
     pub(crate) fn run(&self) -> Result<(), Failure> {
         let rows = if self.rows.is_empty() { Row::value_variants() } else { &self.rows };
-        let (mut last, mut failed) = (None::<Stage>, Vec::new());
+        let mut last = None::<Stage>;
+        let mut failed = Vec::new();
         for &row in rows {
             let conditions = self.conditions.or(row.conditions());
             let write_mb_s = self.write_mb_s.unwrap_or(row.write_mb_s());
@@ -143,7 +144,8 @@ impl CatchUp {
     fn play(&self, row: Row, stage: &mut Stage, write_mb_s: u64) -> Vec<String> {
         let Stage { conditions, run, meter } = stage;
         let limit_s = self.limit_s.unwrap_or(60 + conditions.size_mb.unwrap_or(0) / 10);
-        let (limit, mut report) = (Duration::from_secs(limit_s), Report::default());
+        let limit = Duration::from_secs(limit_s);
+        let mut report = Report::default();
         let Outcome { event, tallies } = run.round(|nodes| {
             *lock(meter) = Meter::new(write_mb_s * MB);
             let copies_before = copies(nodes);
@@ -202,7 +204,8 @@ impl CatchUp {
         nodes.stop(at)?;
         nodes.wipe(at);
         let comeback = Comeback::begin(nodes, at, limit);
-        let (nodes, is_over) = (&*nodes, AtomicBool::new(false));
+        let nodes = &*nodes;
+        let is_over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             if row == Row::Wipe {
                 scope.spawn(|| comeback.interrupt(nodes, self.pause_every_s, &is_over));

@@ -164,7 +164,8 @@ impl<'r> Client<'r> {
     }
 
     pub(super) fn use_resp3(&mut self) {
-        (self.protocol, self.connection) = (3, None);
+        self.protocol = 3;
+        self.connection = None;
     }
 
     pub(super) fn is_connected(&self) -> bool {

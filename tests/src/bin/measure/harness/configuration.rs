@@ -57,7 +57,8 @@ impl Configuration {
     pub(super) fn all() -> Vec<Self> {
         let new = |row: Row, policy: &str| {
             let (nodes, partitions, engines, io_threads, eventual, maxmemory_mb, fsync) = row;
-            let (policy, fsync) = (policy.to_owned(), fsync.to_owned());
+            let policy = policy.to_owned();
+            let fsync = fsync.to_owned();
             Self { nodes, partitions, engines, io_threads, eventual, maxmemory_mb, policy, fsync }
         };
         let cache = new(CACHE, "allkeys-lru");

@@ -65,7 +65,8 @@ impl Event {
     /// Causes the event, which has happened `earlier` times in this run. Returns its description.
     pub(super) fn cause(self, nodes: &mut Nodes, earlier: usize) -> Result<String, Failure> {
         let leader = nodes.leader();
-        let (number, both) = (leader + 1, [leader, (leader + 1) % nodes.len()]);
+        let number = leader + 1;
+        let both = [leader, (leader + 1) % nodes.len()];
         Ok(match self {
             Self::Restart => {
                 both.into_iter().try_for_each(|at| restart(nodes, at))?;

@@ -79,7 +79,8 @@ impl Greedy {
     pub(crate) fn run(&self) -> Result<(), Failure> {
         let maximum = getrlimit(Resource::Nofile).maximum;
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
-        let (mut failures, mut waits) = (0, Vec::new());
+        let mut failures = 0;
+        let mut waits = Vec::new();
         for seed in (self.seed..).take(self.seeds as usize) {
             let usual = [Allocator::System, Allocator::Shipped][seed as usize / 4 % 2];
             let allocator = self.allocator.unwrap_or(usual);
@@ -194,7 +195,8 @@ impl Greedy {
         switch: &AtomicBool,
         misses_last: bool,
     ) -> Result<Duration, Failure> {
-        let (mut longest, mut harms) = (Duration::ZERO, Vec::new());
+        let mut longest = Duration::ZERO;
+        let mut harms = Vec::new();
         for (number, wave) in (1..).zip(waves) {
             let is_missed = misses_last && number == waves.len();
             let absence = if is_missed { ", while node 3 is down for a time" } else { "" };
@@ -301,7 +303,8 @@ fn capped(program: &Path, allocator: Allocator, cap: u64) -> Result<PathBuf, Fai
 fn spend(time: Duration, nodes: &mut Nodes) -> Result<(), Failure> {
     let processes: Vec<_> = nodes.running().into_iter().map(|at| nodes.process(at)).collect();
     let spent = || processes.iter().copied().map(processor_time).sum::<Duration>();
-    let (enough, begun) = (spent() + time, Instant::now());
+    let enough = spent() + time;
+    let begun = Instant::now();
     while spent() < enough && begun.elapsed() < 3 * time {
         pause(Duration::from_millis(100));
         nodes.check_processes()?;

@@ -113,7 +113,8 @@ mod tests {
     /// Sends packets of 1 MiB. Returns the milliseconds until all have arrived, in their order.
     fn transfer(packets: u8, round_trip_ms: u64, bytes_per_s: u64) -> u128 {
         let round_trip = Duration::from_millis(round_trip_ms);
-        let (begun, mut arrived) = (Instant::now(), Vec::new());
+        let begun = Instant::now();
+        let mut arrived = Vec::new();
         std::thread::scope(|scope| {
             let mut flow = Flow::new(scope, Wire::new(Link { round_trip, bytes_per_s }), |it| {
                 arrived.push(it[0]);

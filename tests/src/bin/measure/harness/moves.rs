@@ -31,7 +31,8 @@ enum Victim {
 
 /// Drains or undrains a node, and kills. Forty rounds have each victim at each step of both.
 pub(super) fn kill_at_a_step(nodes: &mut Nodes, round: usize) -> Result<String, Failure> {
-    let (step, victim) = (STEPS[round / 2 % 5], VICTIMS[round / 10 % 4]);
+    let step = STEPS[round / 2 % 5];
+    let victim = VICTIMS[round / 10 % 4];
     let change = format!("{} {}", ["drain", "undrain"][round % 2], round / 2 % nodes.len() + 1);
     let earlier: Vec<_> = (0..nodes.len()).map(|at| nodes.log(at)).collect();
     let mut logs = Logs::from_now(nodes)?;
@@ -50,7 +51,8 @@ pub(super) fn kill_at_a_step(nodes: &mut Nodes, round: usize) -> Result<String, 
     let layout = ring::settled(nodes, epoch);
     let is_tidy = |at| is_tidy(nodes, &layout, at);
     until("no replica is left over", || (0..nodes.len()).all(is_tidy).then_some(()));
-    let (step, took) = (step.trim_start_matches("step=\""), begun.elapsed());
+    let step = step.trim_start_matches("step=\"");
+    let took = begun.elapsed();
     Ok(format!("{change}, {victim:?} killed at `{step}`, at rest after {took:.1?}"))
 }
 

@@ -66,7 +66,8 @@ impl Network {
     /// Adds the next node, by its address for nodes and those for clients.
     pub(super) fn add(&mut self, node: SocketAddr, doors: &[SocketAddr]) -> io::Result<()> {
         let socket = Arc::new(UdpSocket::bind((HOST, node.port()))?);
-        let (links, mut state) = (self.links.clone(), lock(&self.links.state));
+        let links = self.links.clone();
+        let mut state = lock(&self.links.state);
         let at = state.gossip.len();
         state.gossip.push((node, socket.clone()));
         drop(state);
@@ -111,7 +112,8 @@ impl Network {
 
     /// Passes connections from a port of `host` to the same port of 127.0.0.1.
     fn relay(&mut self, host: Ipv4Addr, port: u16, route: Route) -> io::Result<()> {
-        let (listener, links) = (TcpListener::bind((host, port))?, self.links.clone());
+        let listener = TcpListener::bind((host, port))?;
+        let links = self.links.clone();
         self.listening.push(listener.local_addr()?);
         spawn(move || links.accept(&listener, (Ipv4Addr::LOCALHOST, port).into(), route));
         Ok(())
@@ -189,7 +191,8 @@ impl Links {
             to.write_all(bytes).is_ok()
         };
         scope(|scope| {
-            let (mut flow, mut is_open) = (None, true);
+            let mut flow = None;
+            let mut is_open = true;
             while is_open && let Ok(length @ 1..) = from.read(&mut buffer) {
                 flow = flow.or_else(|| Some(Flow::new(scope, self.wire(ends)?, deliver)));
                 is_open = match &mut flow {
@@ -205,7 +208,8 @@ impl Links {
     /// The wire between two nodes, if their link is slow.
     fn wire(&self, ends: Ends) -> Option<Arc<Wire>> {
         let mut state = lock(&self.state);
-        let (ends, link) = (ends?, state.link?);
+        let ends = ends?;
+        let link = state.link?;
         Some(state.wires.entry(ends).or_insert_with(|| Wire::new(link)).clone())
     }
 

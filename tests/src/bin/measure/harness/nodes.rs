@@ -110,7 +110,8 @@ impl Deref for Nodes {
 impl Nodes {
     /// Starts one more node, and waits until it serves.
     pub(crate) fn join(&mut self, flags: &str) -> Result<usize, Failure> {
-        let (at, peer) = (self.reserve()?, self.advertised(self.running()[0]));
+        let at = self.reserve()?;
+        let peer = self.advertised(self.running()[0]);
         let zone = self.zone(at).map(|zone| format!("--zone {zone}")).unwrap_or_default();
         self.set_flags(at, &format!("--peers {peer} {zone} {flags}"));
         self.start(&[at]);
@@ -241,7 +242,8 @@ impl Nodes {
 
     /// Sends `RING` with these words until it is accepted. Returns the epoch that it names, or 0.
     pub(super) fn begin_change(&self, words: &str) -> Result<u64, Failure> {
-        let (begun, url) = (Instant::now(), self.url(self.running()[0]));
+        let begun = Instant::now();
+        let url = self.url(self.running()[0]);
         loop {
             match cmd("RING").arg(words.split(' ').collect::<Vec<_>>()).query(&mut connect(&url)?) {
                 Ok(Value::Int(epoch)) => return Ok(epoch.cast_unsigned()),

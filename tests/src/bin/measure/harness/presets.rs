@@ -179,7 +179,8 @@ impl Transfers {
         let events = [Event::Kill, Event::Pause, Event::Drain, Event::Reshard];
         let events: Vec<_> = events.into_iter().cycle().take(self.faults).collect();
         let flags = format!("--partitions {} --patience-ms 20s", self.partitions);
-        let (tag, saver) = (if self.tagged { "{bank}" } else { "" }, self.program.path().into());
+        let tag = if self.tagged { "{bank}" } else { "" };
+        let saver = self.program.path().into();
         let transfers = workloads::Transfers::new(Some(self.clients.get()), tag, Some(saver));
         let launch =
             Launch { conditions: self.conditions, ..Launch::new(&self.program, 5, &flags) };

@@ -106,7 +106,8 @@ impl Routine {
     /// The command line of one run.
     fn command(&self, configuration: &Configuration, events: &[Event]) -> String {
         let own = std::env::args().next().unwrap_or_default();
-        let (events, pause_ms) = (names(events), self.pause_ms);
+        let events = names(events);
+        let pause_ms = self.pause_ms;
         let settings = format!("{configuration}{}", self.conditions);
         let words = [
             Some(format!("{own} routine {settings} --events {events} --pause-ms {pause_ms}")),
@@ -123,9 +124,11 @@ impl Summary {
     fn play(&mut self, run: &mut Run, kinds: &[Kind], events: &[Event]) -> Option<usize> {
         let columns = names(kinds);
         let headings: Vec<_> = ["       event"].into_iter().chain(columns.split(',')).collect();
-        let (table, mut harms) = (Table::new(&headings, events.len() as u64), Vec::new());
+        let table = Table::new(&headings, events.len() as u64);
+        let mut harms = Vec::new();
         for (at, event) in events.iter().enumerate() {
-            let (name, Outcome { event, tallies }) = (names(&[*event]), run.play(*event));
+            let name = names(&[*event]);
+            let Outcome { event, tallies } = run.play(*event);
             let cells = tallies.iter().map(|tally| self.cell(tally, event.is_ok()));
             table.row(&[name.clone()].into_iter().chain(cells).collect::<Vec<_>>());
             table.step();

@@ -96,7 +96,8 @@ impl Run {
         tallies: &[Mutex<Tally>],
         event: impl FnOnce(&mut Nodes) -> Result<String, Failure>,
     ) -> Result<String, Failure> {
-        let (count, seed) = (self.nodes.running().len(), self.past.len() as u64);
+        let count = self.nodes.running().len();
+        let seed = self.past.len() as u64;
         let roles: Vec<_> = self.workloads.iter().map(|it| it.roles(count)).collect();
         let seats = |at: usize| self.seats(at, roles[at].iter().sum(), round, &tallies[at]);
         let seats: Vec<_> = (0..roles.len()).map(seats).collect();
@@ -125,7 +126,8 @@ impl Run {
         round: &'r Round,
         tally: &'r Mutex<Tally>,
     ) -> Vec<Seat<'r>> {
-        let (is_eventual, pause) = (self.workloads[workload].is_eventual(), self.pace.pause);
+        let is_eventual = self.workloads[workload].is_eventual();
+        let pause = self.pace.pause;
         let seat = |(node, server)| Seat {
             node,
             server,
@@ -158,7 +160,8 @@ impl Outcome {
         let operations: u64 = self.tallies.iter().map(|it| it.operations).sum();
         let excused: u64 = self.tallies.iter().flat_map(|it| it.excused.values()).sum();
         let longest = self.tallies.iter().map(|it| it.longest).max().unwrap_or_default();
-        let (event, longest) = (self.event?, longest.as_millis());
+        let event = self.event?;
+        let longest = longest.as_millis();
         println!(
             "  {event}: {operations} operations, {excused} excused, longest wait {longest} ms"
         );
@@ -189,12 +192,16 @@ fn await_progress(seats: &[Vec<Seat<'_>>], operations: u64) -> Result<(), Failur
         let attempts = (before.0 + ATTEMPTS).saturating_sub(now.0);
         u64::from(matters) * (attempts + (before.1 + operations.max(1)).saturating_sub(now.1))
     };
-    let (mut least, mut since) = (u64::MAX, Instant::now());
+    let mut least = u64::MAX;
+    let mut since = Instant::now();
     // A client's own time limit runs out first, and names the command.
     while since.elapsed() < 2 * PATIENCE {
         match before.iter().map(missing).sum() {
             0 => return Ok(()),
-            now if now < least => (least, since) = (now, Instant::now()),
+            now if now < least => {
+                least = now;
+                since = Instant::now();
+            }
             _ => (),
         }
         pause(RETRY);

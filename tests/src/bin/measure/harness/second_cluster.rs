@@ -25,7 +25,8 @@ const CALLS: Duration = Duration::from_secs(2);
 /// while the neighbour still has it among its peers.
 pub(super) fn swap_address(nodes: &mut Nodes, at: usize) -> Result<String, Failure> {
     nodes.stop(at)?;
-    let (heir, others) = (at % FOUNDERS, [(at + 1) % FOUNDERS, (at + 2) % FOUNDERS]);
+    let heir = at % FOUNDERS;
+    let others = [(at + 1) % FOUNDERS, (at + 2) % FOUNDERS];
     let mut second = Cluster::reserved(FOUNDERS);
     second.set_nodes_port(heir, nodes.nodes_address(at).port());
     second.set_founders(&nodes.founding_flags());

@@ -75,7 +75,8 @@ impl Seaweed {
         let outcome = thread::scope(|scope| {
             let working = scope.spawn(work);
             until("a part arrives", || {
-                let (keys, ids) = (self.uploads().ok()?, self.list("?uploads", "UploadId")?);
+                let keys = self.uploads().ok()?;
+                let ids = self.list("?uploads", "UploadId")?;
                 let (key, id) = keys.iter().zip(ids).find(|(key, _)| !before.contains(key))?;
                 self.list(&format!("/{key}?uploadId={id}"), "PartNumber")?.pop()
             });
@@ -125,7 +126,8 @@ impl Seaweed {
     /// The texts of the elements with this name, in the answer to a question about the bucket.
     fn list(&self, question: &str, name: &str) -> Option<Vec<String>> {
         let body = self.ask(S3, "GET", &format!("/{BUCKET}{question}"))?.body;
-        let (xml, open) = (String::from_utf8(body).ok()?, format!("<{name}>"));
+        let xml = String::from_utf8(body).ok()?;
+        let open = format!("<{name}>");
         xml.split(&open).skip(1).map(|rest| Some(rest.split_once('<')?.0.to_owned())).collect()
     }
 

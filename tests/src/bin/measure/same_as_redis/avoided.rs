@@ -46,7 +46,8 @@ impl Command {
 
     /// Whether the arguments of HEXPIRE, HTTL or a relative are malformed.
     fn has_wrong_fields(&self) -> bool {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
         let words: Vec<&[u8]> = self.words.iter().map(Vec::as_slice).collect();
         if !self.spec.accepts(words.len()) {
             false

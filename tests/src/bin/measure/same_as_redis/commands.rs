@@ -87,7 +87,8 @@ impl Maker<'_> {
                 399 | 400 => self.on_streams(&mut commands),
                 397 | 398 => self.on_encoded_values(&mut commands),
                 394..=396 => {
-                    let (key, value) = (self.one_of(&KEYS), self.one_of(&VALUES));
+                    let key = self.one_of(&KEYS);
+                    let value = self.one_of(&VALUES);
                     commands.extend(scripts::series(key, value, &mut self.chance));
                 }
                 360..394 => {
@@ -106,7 +107,8 @@ impl Maker<'_> {
     /// Changes the deadline of a field that exists. Random arguments hardly ever name one together
     /// with a time that has passed, so the events of that would never be compared.
     fn on_a_field(&mut self, commands: &mut Vec<Command>) {
-        let (key, field) = (self.one_of(&KEYS), self.one_of(&VALUES));
+        let key = self.one_of(&KEYS);
+        let field = self.one_of(&VALUES);
         let name = self.one_of(&["HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT"]);
         let time = self.one_of(&["0", "4000000000"]);
         let command = Command::of(&[name, key, time, "FIELDS", "1", field]);
@@ -224,7 +226,8 @@ impl Maker<'_> {
 
     /// A payload of RESTORE with one of the values.
     fn payload(&mut self) -> Vec<u8> {
-        let (value, mut payload) = (self.one_of(&VALUES).as_bytes(), Vec::new());
+        let value = self.one_of(&VALUES).as_bytes();
+        let mut payload = Vec::new();
         rdb::put_payload(&mut payload, |out| match self.chance.up_to(4) {
             0 => rdb::put_text(out, value.len(), once(value)),
             1 => rdb::put_list(out, 1, once(value)),

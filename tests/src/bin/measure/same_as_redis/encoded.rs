@@ -28,8 +28,11 @@ impl Maker<'_> {
     fn on_a_bitmap(&mut self, key: &str) -> Vec<String> {
         let mut lines = vec![format!("SETBIT copy {} 1", self.bit_offset())];
         for _ in 0..12 {
-            let (at, other, bit) = (self.bit_offset(), self.bit_offset(), self.chance.up_to(1));
-            let (encoding, unit) = (self.one_of(&ENCODINGS), self.one_of(&["BIT", "BYTE"]));
+            let at = self.bit_offset();
+            let other = self.bit_offset();
+            let bit = self.chance.up_to(1);
+            let encoding = self.one_of(&ENCODINGS);
+            let unit = self.one_of(&["BIT", "BYTE"]);
             let number =
                 self.chance.up_to(u64::MAX - 1).cast_signed() >> self.chance.between(1, 63);
             let overflow = self.one_of(&["WRAP", "SAT", "FAIL"]);
@@ -91,7 +94,8 @@ impl Maker<'_> {
         lines.extend(["GEOPOS", "GEOHASH", "GEODIST"].map(|name| format!("{name} {key} m1 m2")));
         for _ in 0..8 {
             let [width, height] = [(); 2].map(|()| self.around(degrees, degrees) * 70.0);
-            let (unit, from) = (self.one_of(&["km", "mi"]), point(self));
+            let unit = self.one_of(&["km", "mi"]);
+            let from = point(self);
             let order = self.one_of(&["", " ASC", " DESC", " COUNT 5", " COUNT 5 ANY DESC"]);
             lines.push(match self.chance.up_to(3) {
                 0 => format!("GEORADIUS {key} {from} {width} {unit}{order} WITHDIST WITHCOORD"),

@@ -209,7 +209,8 @@ fn numbers(answer: &str) -> impl Iterator<Item = String> {
 
 /// The entry of a difference, if the difference is intended.
 pub(super) fn meant(spec: &Spec, redis: &[u8], own: &[u8]) -> Option<&'static Meant> {
-    let (redis, own) = (String::from_utf8_lossy(redis), String::from_utf8_lossy(own));
+    let redis = String::from_utf8_lossy(redis);
+    let own = String::from_utf8_lossy(own);
     let fits = |meant: &&Meant| spec.name.starts_with(meant.command) && (meant.fits)(&redis, &own);
     MEANT.iter().find(fits)
 }

@@ -71,7 +71,8 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
     let version = version_of("redis-server")?;
     let mut redis = RedisServer::start()?;
     let beside = redis.address();
-    let (cluster, is_whole) = (start(arguments)?, arguments.partitions == 1);
+    let cluster = start(arguments)?;
+    let is_whole = arguments.partitions == 1;
     let nodes: Vec<SocketAddr> = (0..arguments.nodes).map(|at| cluster.address(at)).collect();
     let mut next = nodes.iter().cycle();
     let mut connect = |resp3| {
@@ -126,7 +127,8 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
     show(&table, &doors);
     drop(table);
     if let Some(kills) = &mut kills {
-        let (killed, cut_short) = (kills.end(), outcome.cut_short);
+        let killed = kills.end();
+        let cut_short = outcome.cut_short;
         println!("{killed} leaders killed, which cut {cut_short} of {episodes} series short");
     }
     match outcome.known.len() + others {

@@ -45,8 +45,10 @@ pub(super) struct Difference {
 
 impl Both {
     pub(super) fn connect(redis: SocketAddr, own: SocketAddr, resp3: bool) -> io::Result<Self> {
-        let (redis, own) = (Connection::open(redis)?, Connection::open(own)?);
-        let (counts, meant) = (BTreeMap::new(), BTreeSet::new());
+        let redis = Connection::open(redis)?;
+        let own = Connection::open(own)?;
+        let counts = BTreeMap::new();
+        let meant = BTreeSet::new();
         let mut both = Self { redis, own, listeners: None, counts, meant };
         if resp3 {
             both.ask(&[vec![b"HELLO".to_vec(), b"3".to_vec()]])?;
@@ -56,7 +58,8 @@ impl Both {
 
     /// Uses other connections from now on.
     pub(super) fn go_on_with(&mut self, other: Self) {
-        (self.redis, self.own) = (other.redis, other.own);
+        self.redis = other.redis;
+        self.own = other.own;
     }
 
     /// Compares the events of keys as well.
@@ -117,7 +120,8 @@ impl Both {
             return Err(io::Error::other("a server does not delete its keys"));
         }
         self.different_events()?;
-        let (mut at, mut queued) = (0, Vec::new());
+        let mut at = 0;
+        let mut queued = Vec::new();
         for batch in commands.chunk_by(|command, _| !command.lets_a_key_end()) {
             let words: Vec<_> = batch.iter().map(|command| command.words.clone()).collect();
             for (command, [redis, own]) in batch.iter().zip(self.ask(&words)?) {
@@ -135,7 +139,8 @@ impl Both {
                     }
                     let spec = command.spec;
                     let Some(meant) = meant(spec, redis, own) else {
-                        let (redis, own) = (redis.to_vec(), own.to_vec());
+                        let redis = redis.to_vec();
+                        let own = own.to_vec();
                         return Ok(Some(Difference { at, redis, own }));
                     };
                     self.meant.insert(meant.why);

@@ -75,7 +75,8 @@ const BETWEEN: u64 = 10_000;
 impl Maker<'_> {
     /// Adds a series of commands on two streams.
     pub(super) fn on_streams(&mut self, commands: &mut Vec<Command>) {
-        let (mut last, mut words) = (0, Vec::new());
+        let mut last = 0;
+        let mut words = Vec::new();
         commands.push(Command::of(&["DEL", "a", "b"]));
         let patterns = if self.chance.chance(1, 4) { &CLAIMING[..] } else { &PATTERNS };
         for step in 0..SERIES {

@@ -59,10 +59,12 @@ pub(super) fn compare(
     nodes: &[SocketAddr],
     seeds: impl Iterator<Item = u64>,
 ) -> io::Result<usize> {
-    let (mut rounds, mut differences) = (0, 0);
+    let mut rounds = 0;
+    let mut differences = 0;
     for seed in seeds {
         let round = Round::new(Chance::new(Seed::from_number(seed), 1));
-        let (wanted, found) = (round.play(&[redis])?, round.play(nodes)?);
+        let wanted = round.play(&[redis])?;
+        let found = round.play(nodes)?;
         rounds += 1;
         if wanted != found {
             differences += 1;
@@ -84,7 +86,8 @@ impl Round {
         let waits = KEYS.map(|key| WAITS[below(WAITS.len())].replace('$', key)).to_vec();
         let mut pipeline = Vec::new();
         for _ in 0..8 {
-            let (step, key) = (STEPS[below(STEPS.len())], KEYS[below(KEYS.len())]);
+            let step = STEPS[below(STEPS.len())];
+            let key = KEYS[below(KEYS.len())];
             pipeline.extend(step.iter().map(|line| line.replace('$', key)));
         }
         pipeline.extend(KEYS.iter().flat_map(|key| LAST.map(|line| line.replace('$', key))));
@@ -118,7 +121,8 @@ impl Round {
 
 /// Waits until `count` connections wait at a server, and its leader knows of them.
 fn await_blocked(server: SocketAddr, count: usize) -> io::Result<()> {
-    let (mut connection, line) = (Connection::open(server)?, format!("blocked_clients:{count}\r"));
+    let mut connection = Connection::open(server)?;
+    let line = format!("blocked_clients:{count}\r");
     until("the connection waits", || {
         let info = connection.ask("INFO clients").ok()?;
         String::from_utf8_lossy(&info).contains(&line).then_some(())

@@ -40,7 +40,8 @@ pub(crate) fn run(arguments: &SameLua) -> Result<(), Failure> {
     let mut comparison = Comparison { redis, judge: Judge::new(), counts: BTreeMap::new() };
     comparison.written(arguments.record)?;
     let headings = ["family    ", "programs", "errors", "explained", "different"];
-    let (grammar, table) = (Grammar::new(), Table::new(&headings, arguments.programs));
+    let grammar = Grammar::new();
+    let table = Table::new(&headings, arguments.programs);
     for seed in (arguments.seed..).take(arguments.programs as usize) {
         let (family, source) = grammar.program(seed);
         comparison.compare(family, &source, None)?;
@@ -76,7 +77,8 @@ impl Comparison {
         for (path, programs) in written(&root().join("core/lua/tests/lua/programs")) {
             let mut recorded = Vec::new();
             for program in &programs {
-                let (source, intended) = (&program.source, program.intended_difference());
+                let source = &program.source;
+                let intended = program.intended_difference();
                 if let Some(reason) = intended.and(source.lines().next()) {
                     println!("meant: {}", reason.trim_start_matches("-- "));
                 }

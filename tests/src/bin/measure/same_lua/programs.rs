@@ -51,7 +51,8 @@ impl Grammar {
     /// The program of a seed, with its family.
     pub(crate) fn program(&self, seed: u64) -> (&'static str, String) {
         let family = FAMILIES[(seed % FAMILIES.len() as u64) as usize];
-        let (mut chance, mut text) = (Chance::new(Seed::from_number(seed), 0), String::new());
+        let mut chance = Chance::new(Seed::from_number(seed), 0);
+        let mut text = String::new();
         self.expand(family, 0, &mut chance, &mut text);
         (family, if family == "syntax" { damaged(&text, &mut chance) } else { text })
     }

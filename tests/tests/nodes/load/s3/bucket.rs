@@ -113,9 +113,12 @@ impl State {
     fn get(&mut self, key: &str, range: Option<&String>) -> Vec<u8> {
         let Some(object) = self.objects.get_mut(key) else { return error(404, "NoSuchKey") };
         let from: usize = range.map_or(0, |it| it["bytes=".len()..it.len() - 1].parse().unwrap());
-        let (status, rest) = (if range.is_some() { 206 } else { 200 }, &object[from..]);
+        let status = if range.is_some() { 206 } else { 200 };
+        let rest = &object[from..];
         let sent = &rest[..rest.len().min(self.cut_after.unwrap_or(usize::MAX))];
-        let (length, whole, tag) = (rest.len(), object.len(), xxh3_64(object));
+        let length = rest.len();
+        let whole = object.len();
+        let tag = xxh3_64(object);
         let head = format!(
             "HTTP/1.1 {status} -\r\ncontent-length: {length}\r\netag: \"{tag}\"\r\n\
              content-range: bytes {from}-{}/{whole}\r\n\r\n",

@@ -39,7 +39,8 @@ fn outcome(client: &mut Command) -> Result<String, String> {
 
 #[test]
 fn a_backup_of_several_parts_outlasts_broken_connections() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     node.ask("setrange large 17000000 end");
     bucket.state().lost_parts = 1;
     run(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/a/backup.rdb"]).unwrap();
@@ -79,7 +80,8 @@ fn only_transient_errors_are_retried() {
 
 #[test]
 fn a_key_reaches_the_server_as_it_is_written() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     for key in ["/x", "a//x", "ä +%41?#*/ä +%41?#*"] {
         for flag in ["--save", "--load"] {
             run(&node, &bucket, ACCESS_KEY, [flag, &format!("s3://b/{key}")]).unwrap();
@@ -90,7 +92,8 @@ fn a_key_reaches_the_server_as_it_is_written() {
 
 #[test]
 fn a_failed_upload_names_its_cause_and_leaves_nothing() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     let fails = |key: &str, address: &str, says: &str| {
         let error = run(&node, &bucket, key, ["--save", address]).unwrap_err();
         assert!(error.contains(says) && !error.contains("X-Amz"), "{error}");
@@ -110,7 +113,8 @@ fn a_failed_upload_names_its_cause_and_leaves_nothing() {
 
 #[test]
 fn an_interrupted_upload_leaves_no_parts() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     node.ask("setrange large 34000000 end");
     bucket.state().holds_parts = true;
     let mut client = client(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/x.rdb"]);
@@ -127,7 +131,8 @@ fn an_interrupted_upload_leaves_no_parts() {
 
 #[test]
 fn a_load_takes_only_the_object_that_it_has_checked() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     let fails = |address: &str, says: &str| {
         let error = run(&node, &bucket, ACCESS_KEY, ["--load", address]).unwrap_err();
         assert!(error.contains(says) && !error.contains("damaged"), "{error}");
@@ -145,7 +150,8 @@ fn a_load_takes_only_the_object_that_it_has_checked() {
 
 #[test]
 fn a_node_rotates_its_objects_only_after_a_good_backup() {
-    let (mut node, bucket) = (Node::start(), Bucket::start());
+    let mut node = Node::start();
+    let bucket = Bucket::start();
     let flags = ["--backup-dir=s3://b/a//db", "--backup-keep=2", "--s3-endpoint", &bucket.endpoint];
     node.0.set_variable(0, "AWS_ACCESS_KEY_ID", ACCESS_KEY);
     node.0.set_variable(0, "AWS_SECRET_ACCESS_KEY", "s");

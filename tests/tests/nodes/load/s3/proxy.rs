@@ -33,7 +33,8 @@ fn start(bucket: Bucket, server: String, tls: Arc<ServerConfig>) -> String {
 
 #[test]
 fn a_proxy_carries_backups_with_and_without_tls() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["0.0.0.0".to_owned()]).unwrap());
     let trusted = node.write("own.pem", own.cert.pem().as_bytes());
@@ -73,7 +74,8 @@ fn a_proxy_carries_backups_with_and_without_tls() {
 
 #[test]
 fn a_server_on_loopback_is_reached_without_the_proxy() {
-    let (node, bucket) = (Node::start(), Bucket::start());
+    let node = Node::start();
+    let bucket = Bucket::start();
     let mut client = client(&node, &bucket, ACCESS_KEY, ["--save", "s3://b/near"]);
     client.env("HTTP_PROXY", format!("127.0.0.1:{}", free_port())).env("AWS_MAX_ATTEMPTS", "1");
     outcome(&mut client).unwrap();

@@ -126,7 +126,8 @@ impl Mirror {
         target: &mut Target,
     ) -> io::Result<Self> {
         let position = target.checkpoint().position(at).filter(|_| continues);
-        let (id, is_loaded) = (position.map(|it| it.id.clone()), position.is_some());
+        let id = position.map(|it| it.id.clone());
+        let is_loaded = position.is_some();
         let id = id.unwrap_or_default();
         let mut mirror = Self {
             source: source.clone(),
@@ -334,7 +335,9 @@ impl Mirror {
         if keyspace >= KEYSPACES.into() {
             return Err(self.shard().blame(&io::Error::other(replay::no_keyspace(keyspace))));
         }
-        let (mut writes, mut differences, mut copies) = (Batch::default(), Vec::new(), Vec::new());
+        let mut writes = Batch::default();
+        let mut differences = Vec::new();
+        let mut copies = Vec::new();
         if keys.is_empty() {
             return Ok(differences);
         }
@@ -348,8 +351,9 @@ impl Mirror {
             let values = self.ask(target, |it, reader| reader.read(it, &batch))?;
             let mut held = self.held(keyspace, &batch.keys, purpose, target)?.into_iter();
             for (at, (key, value)) in batch.keys.iter().zip(values).enumerate() {
-                let (bytes, wanted, held) =
-                    (batch.bytes(at, &value), value.digest(false), held.next());
+                let bytes = batch.bytes(at, &value);
+                let wanted = value.digest(false);
+                let held = held.next();
                 if held.as_ref().is_some_and(|held| difference(&wanted, held).is_none()) {
                     self.backlog.remove(keyspace, key);
                     continue;

@@ -72,7 +72,8 @@ impl Notifications {
             eprintln!("Warning: source {address} hides its settings: see that {SETTING} is EA");
         }
         let notifications = Arc::new(Self::default());
-        let (shared, shard) = (Arc::clone(&notifications), shard.clone());
+        let shared = Arc::clone(&notifications);
+        let shard = shard.clone();
         spawn(move || shared.listen(first, &shard));
         Ok(notifications)
     }
@@ -84,7 +85,8 @@ impl Notifications {
         let Some(first) = state.keys.range(&state.next..).next().or(state.keys.first()) else {
             return Ok((state.gaps, None));
         };
-        let (keyspace, range) = (first.0, first.clone()..(first.0 + 1, Vec::new()));
+        let keyspace = first.0;
+        let range = first.clone()..(first.0 + 1, Vec::new());
         let keys: Words =
             state.keys.extract_if(range, |_| true).take(TAKEN).map(|it| it.1).collect();
         state.bytes -= keys.iter().map(|key| key.len() + KEY_BYTES).sum::<usize>();
@@ -97,16 +99,20 @@ impl Notifications {
     }
 
     fn add(&self, keyspace: u64, key: Vec<u8>) {
-        let (state, bytes) = (&mut *self.state(), key.len() + KEY_BYTES);
+        let state = &mut *self.state();
+        let bytes = key.len() + KEY_BYTES;
         state.bytes += if state.keys.insert((keyspace, key)) { bytes } else { 0 };
         if state.bytes > MOST_BYTES {
-            (state.keys, state.bytes, state.gaps) = (BTreeSet::new(), 0, state.gaps + 1);
+            state.keys = BTreeSet::new();
+            state.bytes = 0;
+            state.gaps += 1;
         }
     }
 
     /// Receives, and subscribes again, until the shard refuses.
     fn listen(&self, first: Subscription, shard: &Shard) {
-        let (mut attempt, mut shown) = (Ok(first), String::new());
+        let mut attempt = Ok(first);
+        let mut shown = String::new();
         loop {
             let Err(error) = attempt.and_then(|it| self.receive(it, shard));
             let blamed = shard.blame(&error);
@@ -130,7 +136,9 @@ impl Notifications {
         let Subscription { connection, address, mut doubt } = subscription;
         connection.set_patience(PING_EVERY)?;
         let (mut link, mut answers) = connection.split()?;
-        let (mut heard, mut pinged, mut has_changed) = (Instant::now(), Instant::now(), false);
+        let mut heard = Instant::now();
+        let mut pinged = Instant::now();
+        let mut has_changed = false;
         loop {
             match answers.next() {
                 Ok(answer) => {
@@ -171,7 +179,8 @@ impl Notifications {
 impl Subscription {
     fn open(shard: &Shard) -> io::Result<Self> {
         let contact = shard.contact()?;
-        let (address, mut connection) = (contact.address(), contact.connection);
+        let address = contact.address();
+        let mut connection = contact.connection;
         let (pattern, doubt) = match connection.ask(&["CONFIG", "GET", SETTING]).map(elements) {
             Ok(Some(pair)) if pair.len() == 2 => (pattern_for(&pair[1])?, None),
             Err(error) if is_transient(&error) => return Err(error),

@@ -63,7 +63,8 @@ impl AsModelled {
         let steps = log.steps[log.steps_since(at)].iter().take_while(|(since, _)| *since <= at);
         let each = steps.map(|(_, state)| {
             // A backup may have expired keys, which no restore brings back.
-            let (mut has, mut right) = (backup.clone(), state.database.clone());
+            let mut has = backup.clone();
+            let mut right = state.database.clone();
             has.expire(state.now);
             right.expire(state.now);
             let own = differences(&has, &right).filter(|it| partitioning.home_of(key_at(it)) == id);

@@ -88,7 +88,8 @@ impl Timeline {
     /// Follows the next step of a log, if it has one.
     pub(super) fn next_step<'a>(&mut self, log: &'a Log) -> Option<Step<'a>> {
         let (at, _) = log.steps.get(self.steps)?;
-        let (step, cause) = (Step::of(log, self.steps), log.causes.get(&self.steps));
+        let step = Step::of(log, self.steps);
+        let cause = log.causes.get(&self.steps);
         match (known_states(log, self.steps), cause) {
             (None, _) => self.is_blurred = true,
             (Some([before, after]), None) => {
@@ -113,17 +114,21 @@ impl Timeline {
                 _ => {}
             }
         }
-        (self.steps, self.is_applied) = (self.steps + 1, false);
+        self.steps += 1;
+        self.is_applied = false;
         Some(step)
     }
 
     pub(super) fn applied(&mut self) {
         self.overdue.clear();
-        (self.is_blurred, self.is_applied) = (false, true);
+        self.is_blurred = false;
+        self.is_applied = true;
     }
 
     fn mark(&mut self, at: Moment, name: &Bytes, log: &Log) {
-        let (step, events, unknown) = (self.steps, self.events.len(), self.unknown);
+        let step = self.steps;
+        let events = self.events.len();
+        let unknown = self.unknown;
         // After a loss of writes, the same one may enter the log again.
         let is_exact =
             self.overdue.is_empty() && !self.is_blurred && !self.markers.contains_key(name);

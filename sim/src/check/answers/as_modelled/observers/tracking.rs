@@ -100,7 +100,8 @@ impl Cache {
                 self.entries.push(Entry { read: None, places: vec![place.clone()], stale: None });
             }
             for entry in self.entries.iter_mut().filter(|it| it.places.contains(place)) {
-                let (step, place) = (step.number, place.clone());
+                let step = step.number;
+                let place = place.clone();
                 entry.stale.get_or_insert(Change { partition, step, place, since: None });
             }
         }
@@ -152,7 +153,9 @@ impl Cache {
     ) -> Result<(), String> {
         let mut stale = self.entries.iter().filter_map(|it| Some((it, it.stale.as_ref()?)));
         let Some((entry, change)) = stale.find(|it| is_overdue(it.0, it.1)) else { return Ok(()) };
-        let (log, step, place) = (&model.logs[&change.partition], change.step, &change.place);
+        let log = &model.logs[&change.partition];
+        let step = change.step;
+        let place = &change.place;
         let [old, new] = [step - 1, step].map(|it| show_value(&log.steps[it].1.database, place));
         Err(format!(
             "gets no invalidation after `{}`; `{}` has changed {} from {old} to {new} at {} us",

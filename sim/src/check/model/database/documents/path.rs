@@ -193,7 +193,8 @@ impl<'a> Reader<'a> {
             let bounds = self.list(":", |it| Some(it.integer()))?;
             let stride = bounds.get(2).copied().flatten().unwrap_or(1);
             let stride = usize::try_from(stride).ok().filter(|it| *it > 0)?;
-            let (start, end) = (bounds[0].unwrap_or(0), bounds.get(1)?.unwrap_or(i64::MAX));
+            let start = bounds[0].unwrap_or(0);
+            let end = bounds.get(1)?.unwrap_or(i64::MAX);
             Some(Step::Slice { start, end, stride })
         } else {
             self.list(",", Self::integer).map(Step::Indexes)

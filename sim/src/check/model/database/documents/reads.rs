@@ -18,7 +18,8 @@ pub(in super::super) const COMMANDS: Commands = &[
         describe(args, keys, count, Legacy { unmatched: Err(ERR), mismatch: ERR })
     }),
     ("json.debug|memory", |mut args, keys| {
-        let (name, path) = (args.word()?, last_path(args)?);
+        let name = args.word()?;
+        let path = last_path(args)?;
         let size = |it: &Json| Some(Answer::count(compact(it).len()));
         match keys.document(name)? {
             Some(root) => Legacy { unmatched: Err(ERR), mismatch: ERR }.reply(&path, &root, size),
@@ -36,7 +37,8 @@ pub(in super::super) const COMMANDS: Commands = &[
         describe(args, keys, count, Legacy { unmatched: Ok(Answer::Null), mismatch: WRONG_VALUE })
     }),
     ("json.resp", |mut args, keys| {
-        let (name, path) = (args.word()?, last_path(args)?);
+        let name = args.word()?;
+        let path = last_path(args)?;
         let Some(root) = keys.document(name)? else { return Ok(Answer::Null) };
         let mut shown = path.select(&root);
         shown.truncate(if path.is_legacy { 1 } else { usize::MAX });
@@ -74,7 +76,8 @@ fn describe(
     tell: fn(&Json) -> Option<Answer>,
     legacy: Legacy,
 ) -> Outcome {
-    let (name, path) = (args.word()?, last_path(args)?);
+    let name = args.word()?;
+    let path = last_path(args)?;
     match keys.document(name)? {
         Some(root) => legacy.reply(&path, &root, tell),
         None if path.is_legacy => Ok(Answer::Null),
@@ -83,7 +86,8 @@ fn describe(
 }
 
 fn type_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path) = (args.word()?, last_path(args)?);
+    let name = args.word()?;
+    let path = last_path(args)?;
     let tell = |value: &Json| {
         Some(Answer::bulk(match value {
             Json::Null => "null",
@@ -103,9 +107,12 @@ fn type_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 
 fn index_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(args.len() <= 5, ARITY)?;
-    let (name, path, wanted) = (args.word()?, path(&mut args)?, value(&mut args)?);
+    let name = args.word()?;
+    let path = path(&mut args)?;
+    let wanted = value(&mut args)?;
     let mut bound = || if args.is_empty() { Ok(0) } else { args.integer() };
-    let (start, end) = (bound()?, bound()?);
+    let start = bound()?;
+    let end = bound()?;
     let search = |array: &Json| {
         let elements = array.as_array()?;
         let from_start = |at: i64| if at < 0 { at + elements.len() as i64 } else { at };
@@ -141,7 +148,9 @@ fn found(path: &Path, root: &Json, is_legacy: bool) -> Parsed<Json> {
 }
 
 fn get(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, mut layout, mut paths) = (args.word()?, Layout::default(), Vec::new());
+    let name = args.word()?;
+    let mut layout = Layout::default();
+    let mut paths = Vec::new();
     let string = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
     while let Some(word) = args.rest().first() {
         if args.take("INDENT") {

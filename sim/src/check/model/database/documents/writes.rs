@@ -80,7 +80,8 @@ fn change_arrays(
 }
 
 fn insert(mut args: Args<'_>, keys: &mut Keys<'_>, has_index: bool) -> Outcome {
-    let (name, path) = (args.word()?, path(&mut args)?);
+    let name = args.word()?;
+    let path = path(&mut args)?;
     let index = has_index.then(|| args.integer()).transpose()?;
     let new: Vec<_> = (0..args.len()).map(|_| value(&mut args)).collect::<Parsed<_>>()?;
     change_arrays((name, &path), keys, |elements| {
@@ -105,8 +106,10 @@ fn pop(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path) = (args.word()?, path(&mut args)?);
-    let (start, stop) = (args.integer()?, args.integer()?);
+    let name = args.word()?;
+    let path = path(&mut args)?;
+    let start = args.integer()?;
+    let stop = args.integer()?;
     change_arrays((name, &path), keys, |elements| {
         *elements = elements[positions(start, stop, elements.len())].to_vec();
         Ok(Answer::count(elements.len()))
@@ -126,7 +129,8 @@ fn append(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn toggle(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path) = (args.word()?, last_path(args)?);
+    let name = args.word()?;
+    let path = last_path(args)?;
     let results = change((name, &path), keys, |value| {
         let truth = !value.as_bool()?;
         *value = truth.into();
@@ -141,7 +145,9 @@ fn calculate(
     of_integers: fn(i64, i64) -> Option<i64>,
     of_floats: fn(f64, f64) -> f64,
 ) -> Outcome {
-    let (name, path, operand) = (args.word()?, path(&mut args)?, value(&mut args)?);
+    let name = args.word()?;
+    let path = path(&mut args)?;
+    let operand = value(&mut args)?;
     let float = operand.as_f64().ok_or(WRONG_VALUE)?;
     let results = change((name, &path), keys, |value| {
         let result = match value.as_i64().zip(operand.as_i64()) {
@@ -161,7 +167,8 @@ fn calculate(
 }
 
 fn clear(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path) = (args.word()?, last_path(args)?);
+    let name = args.word()?;
+    let path = last_path(args)?;
     let mut root = keys.document(name)?.ok_or(ERR)?;
     let mut count = 0;
     for spot in outermost(&spots(&path, &root)) {
@@ -180,7 +187,8 @@ fn clear(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path) = (args.word()?, last_path(args)?);
+    let name = args.word()?;
+    let path = last_path(args)?;
     let Some(mut root) = keys.document(name)? else { return Ok(Answer::count(0)) };
     if path.steps.is_empty() {
         return Ok(Answer::flag(keys.remove(name)));
@@ -203,7 +211,9 @@ fn remove(root: &mut Json, spot: &Spot) {
 }
 
 fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path, new) = (args.word()?, path(&mut args)?, value(&mut args)?);
+    let name = args.word()?;
+    let path = path(&mut args)?;
+    let new = value(&mut args)?;
     let must_exist = (!args.is_empty()).then(|| args.either("XX", "NX")).transpose()?;
     args.end()?;
     let exists = keys.document(name)?.map(|root| !path.select(&root).is_empty());
@@ -233,7 +243,9 @@ fn set_many(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn merge(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let (name, path, patch) = (args.word()?, path(&mut args)?, value(&mut args)?);
+    let name = args.word()?;
+    let path = path(&mut args)?;
+    let patch = value(&mut args)?;
     put((name, &path), &patch, keys, apply_patch)
 }
 

@@ -74,7 +74,8 @@ impl Resp {
 
     /// Sends a `SET` and the requests in `behind`, and reads the reply of the `SET`.
     async fn set(&mut self, key: &str, behind: &str) -> io::Result<()> {
-        let (k, v) = (key.len(), VALUE.len());
+        let k = key.len();
+        let v = VALUE.len();
         self.send(&format!("*3\r\n$3\r\nSET\r\n${k}\r\n{key}\r\n${v}\r\n{VALUE}\r\n{behind}"))
             .await?;
         self.expect(&["+OK"]).await

@@ -47,7 +47,8 @@ impl Etcd {
         let peers = ["a", "b", "c"].map(|name| (name, format!("http://{}", address())));
         let all = peers.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
         let start = |(name, for_peers): &(&str, String)| {
-            let (address, log) = (address(), folder.join(format!("{name}.log")));
+            let address = address();
+            let log = folder.join(format!("{name}.log"));
             let for_clients = format!("http://{address}");
             let process = Command::new(program)
                 .args(["--name", name, "--initial-cluster", &all])
@@ -130,7 +131,8 @@ impl EtcdClient {
         request: impl Message + 'static,
     ) -> io::Result<Response> {
         self.grpc.ready().await.map_err(io::Error::other)?;
-        let (request, path) = (tonic::Request::new(request), PathAndQuery::from_static(method));
+        let request = tonic::Request::new(request);
+        let path = PathAndQuery::from_static(method);
         let response = self.grpc.unary(request, path, ProstCodec::default()).await;
         response.map(tonic::Response::into_inner).map_err(io::Error::other)
     }

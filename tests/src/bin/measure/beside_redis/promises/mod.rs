@@ -65,7 +65,8 @@ pub(super) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
 
     let store = format!("{:>34}", "store");
     let headings = [&store, "clients", "writes/s", "  p99 ms", "CPU us, nodes", "CPU us, clients"];
-    let (rounds, length) = (arguments.rounds.max(1), Duration::from_secs(*seconds));
+    let rounds = arguments.rounds.max(1);
+    let length = Duration::from_secs(*seconds);
     let table = Table::new(&headings, CLIENTS.len() as u64 * u64::from(rounds));
     for clients in CLIENTS {
         let mut all = vec![Vec::new(); stores.len()];

@@ -57,7 +57,8 @@ pub(super) fn sync(file: i32) {
         let length = Duration::from_nanos(bytes * 1_000_000_000 / disk.bytes_per_s);
         let end = device().enqueue(earliest, length);
         wait_until(end);
-        (left, earliest) = (left - bytes, Instant::now().checked_sub(SLACK).unwrap_or(end));
+        left -= bytes;
+        earliest = Instant::now().checked_sub(SLACK).unwrap_or(end);
     }
     let latency = device().next_latency(disk);
     wait_until(Instant::now() + latency);

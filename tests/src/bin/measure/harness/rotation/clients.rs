@@ -100,7 +100,8 @@ impl Client {
     }
 
     fn connect(&self, tls: &Arc<ClientConfig>, password: &str) -> io::Result<Connection> {
-        let (doors, user) = (&self.server.doors, self.user);
+        let doors = &self.server.doors;
+        let user = self.user;
         Ok(match self.protocol {
             Protocol::Redis => {
                 let mut stream = BufReader::new(open(doors.redis, tls)?);

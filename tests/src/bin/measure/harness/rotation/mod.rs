@@ -80,13 +80,17 @@ fn user(operator: &mut Operator) -> Result<(), Failure> {
 }
 
 fn cluster_secret(operator: &mut Operator) -> Result<(), Failure> {
-    operator.roll(|it| (it.cluster, it.accepted) = ("later", Some("earlier")))?;
+    operator.roll(|it| {
+        it.cluster = "later";
+        it.accepted = Some("earlier");
+    })?;
     operator.roll(|it| it.accepted = None)?;
     operator.expect_no_join_with("earlier")
 }
 
 fn certificates(operator: &mut Operator) -> Result<(), Failure> {
-    let (old, new) = (operator.folder("old"), operator.issue("new")?);
+    let old = operator.folder("old");
+    let new = operator.issue("new")?;
     let both = new.join("both.pem");
     let read = |folder: &std::path::Path| std::fs::read(folder.join("ca.pem"));
     std::fs::write(&both, [read(&old)?, read(&new)?].concat())?;

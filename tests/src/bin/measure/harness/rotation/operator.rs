@@ -171,10 +171,12 @@ impl Operator {
     fn start_clients(&mut self, node: usize, think: Duration) {
         for protocol in [Protocol::Redis, Protocol::Http] {
             for user in ["default", "app"] {
-                let (server, tally) = (self.servers[node].clone(), Tally::default().into());
+                let server = self.servers[node].clone();
+                let tally = Tally::default().into();
                 let client = Arc::new(Client { node, server, protocol, user, tally });
                 self.clients.push(client.clone());
-                let (credentials, round) = (self.credentials.clone(), self.round.clone());
+                let credentials = self.credentials.clone();
+                let round = self.round.clone();
                 std::thread::spawn(move || client.run(&credentials, &round, think));
             }
         }

@@ -68,7 +68,8 @@ struct Trial {
 
 impl VersusSentinel {
     pub(crate) fn run(&self) -> Result<(), Failure> {
-        let (redis, own) = (version_of("redis-server")?, self.program.path());
+        let redis = version_of("redis-server")?;
+        let own = self.program.path();
         if !own.is_file() {
             return Err(format!("there is no program {}", own.display()).into());
         }
@@ -80,7 +81,8 @@ impl VersusSentinel {
         let headings =
             ["event", "      system", "acknowledged", " lost", "median outage", "longest outage"];
         let steps = events.len() * Contender::ALL.len() * self.tries.get();
-        let (table, mut own_losses) = (Table::new(&headings, steps as u64), 0);
+        let table = Table::new(&headings, steps as u64);
+        let mut own_losses = 0;
         for event in events {
             for contender in Contender::ALL {
                 let mut trials = Vec::new();

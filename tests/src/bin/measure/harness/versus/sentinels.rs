@@ -83,7 +83,8 @@ impl Sentinels {
     }
 
     fn start_sentinel(&mut self, machine: usize) -> Result<(), Failure> {
-        let (port, primary) = (self.ports[machine].sentinel, self.ports[0].server);
+        let port = self.ports[machine].sentinel;
+        let primary = self.ports[0].server;
         let mut lines = vec![
             format!("sentinel announce-ip {HOST}"),
             format!("sentinel monitor {MASTER_NAME} {HOST} {primary} {QUORUM}"),

@@ -132,7 +132,8 @@ impl Meter {
     }
 
     fn acknowledge(&mut self, bytes: usize) {
-        (self.longest_gap, self.last_acknowledged) = (self.longest_gap(), Instant::now());
+        self.longest_gap = self.longest_gap();
+        self.last_acknowledged = Instant::now();
         self.acknowledged_bytes += bytes;
     }
 }
@@ -158,7 +159,8 @@ impl Bulk {
     }
 
     fn write(&self, client: &mut Client<'_>, count: usize) -> Answer {
-        let (mut pipeline, mut written) = (pipe(), Vec::new());
+        let mut pipeline = pipe();
+        let mut written = Vec::new();
         for _ in 0..count {
             let key = client.draw(self.keys.count / CLIENTS) * CLIENTS + client.number;
             let version = self.versions[key].sent.fetch_add(1, Ordering::Relaxed) + 1;

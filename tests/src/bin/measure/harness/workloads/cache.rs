@@ -92,7 +92,8 @@ impl Workload for Cache {
     }
 
     fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
-        let (held, room) = (self.held, judges[0].round().room.get().copied().unwrap_or(1.0));
+        let held = self.held;
+        let room = judges[0].round().room.get().copied().unwrap_or(1.0);
         judges[0].verify(|judge| {
             let now = self.count(judge)?;
             let keeps =

@@ -59,7 +59,8 @@ impl Channels {
     }
 
     fn publish(&self, client: &mut Client<'_>) -> Answer {
-        let (number, sent) = (self.next.fetch_add(1, Ordering::SeqCst), Instant::now());
+        let number = self.next.fetch_add(1, Ordering::SeqCst);
+        let sent = Instant::now();
         let receivers = client.ask("PUBLISH", (self.name(number % self.count), number));
         lock(&self.published).insert(number, Message { sent, answered: Instant::now(), receivers });
         receivers.map(drop)
@@ -89,7 +90,8 @@ impl Channels {
             }
             self.subscribe(client).map(|new| all.push(new))
         });
-        let (end, begun) = (self.next.load(Ordering::SeqCst), Instant::now());
+        let end = self.next.load(Ordering::SeqCst);
+        let begun = Instant::now();
         let mut open = all.pop_if(|_| client.is_connected());
         // A connection that has ended owes only the messages before its last one of a channel.
         for ended in &all {
@@ -125,8 +127,10 @@ impl Channels {
     }
 
     fn check_channel(&self, judge: &Client<'_>, channel: usize) {
-        let (subscriptions, published) = (lock(&self.subscriptions), lock(&self.published));
-        let (mut orders, mut copies) = (Vec::<BTreeMap<_, _>>::new(), BTreeMap::new());
+        let subscriptions = lock(&self.subscriptions);
+        let published = lock(&self.published);
+        let mut orders = Vec::<BTreeMap<_, _>>::new();
+        let mut copies = BTreeMap::new();
         for subscription in subscriptions.iter().filter(|it| it.channels.contains(&channel)) {
             let received = || subscription.received.iter().filter(|it| *it % self.count == channel);
             let places: BTreeMap<_, _> = received().zip(0_usize..).collect();

@@ -92,7 +92,9 @@ impl Following {
     /// Waits for the first copy, and compares. The sides may differ, because the source is busy.
     fn copy_under_load(&self, migration: &mut Migration, node: SocketAddr) -> Result<(), Failure> {
         let mut target = connect(&format!("redis://{node}/"))?;
-        let (begun, mut moved, mut checkpoint) = (Instant::now(), Instant::now(), String::new());
+        let begun = Instant::now();
+        let mut moved = Instant::now();
+        let mut checkpoint = String::new();
         while !checkpoint.contains("offset") {
             if migration.follower.try_wait()?.is_some() || moved.elapsed() > 3 * PATIENCE {
                 return Err("the follower does not finish its copy".into());
@@ -100,7 +102,8 @@ impl Following {
             pause(RETRY);
             let found: Option<String> = cmd("GET").arg("driftless:follow").query(&mut target)?;
             if let Some(found) = found.filter(|it| *it != checkpoint) {
-                (checkpoint, moved) = (found, Instant::now());
+                checkpoint = found;
+                moved = Instant::now();
             }
         }
         println!("  the copy took {:.1} s", begun.elapsed().as_secs_f64());

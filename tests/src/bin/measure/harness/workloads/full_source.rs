@@ -90,7 +90,8 @@ impl FullSource {
 
 impl Values {
     fn new(url: &str, noise_bytes: usize) -> RedisResult<Self> {
-        let (connection, mut chance) = (connect(url)?, Chance::new(Seed::from_number(1), 0));
+        let connection = connect(url)?;
+        let mut chance = Chance::new(Seed::from_number(1), 0);
         // The end of a child process can interrupt a read that has a timeout.
         connection.set_read_timeout(None)?;
         let noise = (0..noise_bytes / 8).flat_map(|_| chance.bits().to_le_bytes()).collect();
@@ -121,7 +122,8 @@ impl Values {
         } else {
             self.chance.between(last / 2, last)
         };
-        let (at, mut all) = (at as usize, pipe());
+        let at = at as usize;
+        let mut all = pipe();
         self.ahead = (self.ahead + self.lengths[at]).saturating_sub(mean_bytes);
         all.set(format!("value:{at}"), self.draw(self.lengths[at]));
         all.lset(LIST, 0, self.draw(ELEMENT_BYTES));

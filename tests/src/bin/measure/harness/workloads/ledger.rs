@@ -68,7 +68,8 @@ impl Jobs {
 
     /// Says what is wrong once all queues are empty. Each fault is reported once.
     pub(super) fn settle(&self, may_be_lost: usize) -> Vec<String> {
-        let (mut wrong, mut lost) = (Vec::new(), 0);
+        let mut wrong = Vec::new();
+        let mut lost = 0;
         for (job, record) in lock(&self.0).iter_mut().enumerate() {
             match *record {
                 (Ok(()), 0) => lost += 1,

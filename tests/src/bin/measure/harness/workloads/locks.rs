@@ -39,7 +39,8 @@ impl Workload for Locks {
     }
 
     fn run(&self, _role: usize, client: &mut Client<'_>) {
-        let (own, mut held) = (format!("{}:", client.number), None::<(usize, String)>);
+        let own = format!("{}:", client.number);
+        let mut held = None::<(usize, String)>;
         client.repeat(|client| {
             if let Some((at, token)) = held.take() {
                 self.is_held[at].store(false, Ordering::SeqCst);

@@ -98,7 +98,8 @@ impl Kind {
         configuration: &Configuration,
         program: &Path,
     ) -> Box<dyn Workload> {
-        let (is_eventual, capacity) = (configuration.eventual, configuration.capacity());
+        let is_eventual = configuration.eventual;
+        let capacity = configuration.capacity();
         match self {
             Self::Cache => Box::new(cache::Cache::new(capacity, is_eventual)),
             Self::Follow | Self::Scan => Box::new(Following::new(program, self == Self::Scan)),

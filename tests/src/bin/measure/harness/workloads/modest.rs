@@ -51,7 +51,8 @@ impl Workload for Modest {
     }
 
     fn run(&self, _role: usize, client: &mut Client<'_>) {
-        let (url, http) = (format!("redis://{}/", client.address()), client.doors().http);
+        let url = format!("redis://{}/", client.address());
+        let http = client.doors().http;
         client.repeat(|client| {
             pause(PAUSE);
             self.write_and_read(client)?;

@@ -57,9 +57,11 @@ impl Queues {
 
     /// Waits for a job on a connection of its own, and hangs up after a moment.
     fn visit(&self, client: &mut Client<'_>) -> Answer {
-        let (address, stay) = (client.address(), Duration::from_millis(client.draw(5) as u64));
+        let address = client.address();
+        let stay = Duration::from_millis(client.draw(5) as u64);
         self.record(client.call("BLPOP and a hang-up", |usual| {
-            let (mut stream, mut reply) = (TcpStream::connect(address)?, Vec::new());
+            let mut stream = TcpStream::connect(address)?;
+            let mut reply = Vec::new();
             stream.set_read_timeout(Some(PATIENCE))?;
             stream.write_all(format!("BLPOP {LIST} 0\r\n").as_bytes())?;
             pause(stay);
@@ -114,7 +116,8 @@ impl Workload for Queues {
 /// Pops from a list that only this client uses, and that is never empty.
 fn work_off_backlog(client: &mut Client<'_>) {
     const BATCH: [&str; 20] = ["job"; _];
-    let (key, mut least) = (format!("backlog:{}", client.number), 0);
+    let key = format!("backlog:{}", client.number);
+    let mut least = 0;
     client.assist(|client| {
         if least == 0 {
             client.ask::<()>("RPUSH", (&key, &BATCH))?;

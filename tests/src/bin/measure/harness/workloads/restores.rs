@@ -35,7 +35,8 @@ impl Restores {
             client.excuse(Excuse::OlderRelease);
             return Ok(());
         }
-        let (mut expected, later) = (names(), client.draw(KEYS));
+        let mut expected = names();
+        let later = client.draw(KEYS);
         let mut mistake = pipe();
         for name in &expected {
             mistake.del(name).ignore();
@@ -59,7 +60,8 @@ impl Restores {
         let info: redis::InfoDict = client.ask("INFO", "server")?;
         let program = format!("/proc/{}/exe", info.get::<u32>("process_id").unwrap_or_default());
         let time = calendar::show(self.time.expect("the round was prepared"));
-        let (port, round) = (client.address().port().to_string(), client.round());
+        let port = client.address().port().to_string();
+        let round = client.round();
         let mut is_ambiguous = false;
         let is_done = client.call("restore", |_| {
             let mut command = Command::new(program);

@@ -45,7 +45,8 @@ impl Sessions {
 
     fn log_in(&self, client: &mut Client<'_>) -> Answer {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let (key, sent) = (format!("session:{number}"), Instant::now());
+        let key = format!("session:{number}");
+        let sent = Instant::now();
         if number.is_multiple_of(2) {
             client.ask::<()>("SET", (&key, "ann", "PX", self.ttl_ms()))?;
         } else {
@@ -53,7 +54,8 @@ impl Sessions {
             both.atomic().hset(&key, "user", "ann").pexpire(&key, self.ttl_ms());
             client.send::<()>("EXEC", &both)?;
         }
-        let (acknowledged, is_everywhere) = (Instant::now(), !self.is_eventual);
+        let acknowledged = Instant::now();
+        let is_everywhere = !self.is_eventual;
         lock(&self.live).push(Session { key, sent, acknowledged, is_everywhere });
         Ok(())
     }
@@ -103,8 +105,10 @@ impl Workload for Sessions {
     }
 
     fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
-        let (mut live, ended) = (lock(&self.live), std::mem::take(&mut *lock(&self.ended)));
-        let (mut reads, mut ttls) = (pipe(), Vec::new());
+        let mut live = lock(&self.live);
+        let ended = std::mem::take(&mut *lock(&self.ended));
+        let mut reads = pipe();
+        let mut ttls = Vec::new();
         for key in live.iter().map(|it| &it.key).chain(&ended) {
             reads.pttl(key);
         }

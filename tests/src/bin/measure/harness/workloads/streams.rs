@@ -70,7 +70,8 @@ impl Workload for Streams {
     }
 
     fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
-        let (judge, mut unseen) = (&mut judges[0], 0);
+        let judge = &mut judges[0];
+        let mut unseen = 0;
         while self.consume(judge)? {}
         let claimed: Vec<Value> =
             judge.ask("XAUTOCLAIM", (STREAM, GROUP, "judge", 0, 0, "COUNT", 10_000))?;

@@ -45,7 +45,8 @@ impl Tracking {
     }
 
     fn read(&self, client: &mut Client<'_>) {
-        let ((sender, pushes), keys) = (channel(), (0..KEYS).map(name).collect::<Vec<_>>());
+        let (sender, pushes) = channel();
+        let keys = (0..KEYS).map(name).collect::<Vec<_>>();
         let mut cached = Cached { values: BTreeMap::new(), pushes };
         client.use_resp3();
         client.assist(|client| {

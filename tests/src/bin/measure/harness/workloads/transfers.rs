@@ -43,9 +43,12 @@ impl Transfers {
 
     fn transfer(&self, client: &mut Client<'_>) -> Answer {
         let own = &format!("{}teller:{}", self.tag, client.number);
-        let (first, amount) = (client.draw(ACCOUNTS), 1 + client.draw(1_000).cast_signed());
+        let first = client.draw(ACCOUNTS);
+        let amount = 1 + client.draw(1_000).cast_signed();
         let second = (first + 1 + client.draw(ACCOUNTS - 1)) % ACCOUNTS;
-        let (from, to, mut writes) = (&self.accounts[first], &self.accounts[second], pipe());
+        let from = &self.accounts[first];
+        let to = &self.accounts[second];
+        let mut writes = pipe();
         writes.atomic().incr(own, 1);
         let answer: Answer<Option<()>> = match client.draw(3) {
             0 => client.send("EXEC", writes.decr(from, amount).incr(to, amount)),
@@ -133,7 +136,8 @@ impl Workload for Transfers {
 }
 
 fn check_sum(client: &Client<'_>, reader: &str, balances: &[i64]) {
-    let (count, sum) = (balances.len(), balances.iter().sum::<i64>());
+    let count = balances.len();
+    let sum = balances.iter().sum::<i64>();
     if (count, sum) != (ACCOUNTS, 0) {
         client.harm(format!("{reader} shows {count} of {ACCOUNTS} accounts, with a sum of {sum}"));
     }

@@ -42,7 +42,8 @@ impl Watches {
 
     /// Watches a new key during each pause.
     fn edit_alone(&self, client: &mut Client<'_>) {
-        let (mut watched, mut aborts) = (None::<String>, 0);
+        let mut watched = None::<String>;
+        let mut aborts = 0;
         client.assist(|client| {
             if let Some(key) = watched.take()
                 && client.send::<Option<()>>("EXEC", pipe().atomic().del(&key))?.is_none()
@@ -79,7 +80,8 @@ impl Workload for Watches {
         let rivals = 0..self.rivals.unwrap_or(judges.len());
         let keys: Vec<_> = rivals.map(|number| format!("{SUM}:{number}")).collect();
         let values: Vec<Option<u64>> = judges[0].ask("MGET", (SUM, keys))?;
-        let (sum, added) = (values[0].unwrap_or(0), values[1..].iter().flatten().sum::<u64>());
+        let sum = values[0].unwrap_or(0);
+        let added = values[1..].iter().flatten().sum::<u64>();
         if sum != added {
             judges[0].harm(format!("the sum is {sum} after {added} additions"));
         }

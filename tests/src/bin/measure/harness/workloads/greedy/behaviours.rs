@@ -45,7 +45,8 @@ impl Behaviour {
                 text.split_terminator(';').map(with_ballast).collect()
             }
         };
-        let (opening, request) = (commands(self.opening), commands(self.request));
+        let opening = commands(self.opening);
+        let request = commands(self.request);
         let times = self.times.div_ceil(clients);
         let load = Load { door: self.door, opening, request, times, reads: self.reads };
         let feeder = (!self.feed.is_empty()).then(|| redis(self.name, self.feed, 5_000).loads(1));

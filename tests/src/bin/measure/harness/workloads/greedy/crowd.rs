@@ -53,7 +53,8 @@ async fn send(load: Load, address: SocketAddr) -> io::Result<()> {
         tokio::spawn(async move { tokio::io::copy(&mut input, &mut tokio::io::sink()).await });
     }
     let mut output = BufWriter::new(output);
-    let (opening, request) = (door.encode(&opening), door.encode(&request));
+    let opening = door.encode(&opening);
+    let request = door.encode(&request);
     for pieces in std::iter::once(&opening).chain(std::iter::repeat_n(&request, times)) {
         for piece in pieces {
             output.write_all(&piece.bytes()).await?;
@@ -69,7 +70,8 @@ async fn call(Load { opening, request, times, reads, .. }: Load, address: Socket
     let endpoint = endpoint.initial_stream_window_size((!reads).then_some(0));
     let Ok(channel) = endpoint.connect().await else { return };
     for command in opening.iter().chain(std::iter::repeat_n(&request, times).flatten()) {
-        let (mut client, command) = (KvClient::new(channel.clone()), command.clone());
+        let mut client = KvClient::new(channel.clone());
+        let command = command.clone();
         tokio::spawn(async move {
             if command == [b"WATCH"] {
                 let keys = Some(Keys::Prefix(Vec::new()));

@@ -74,7 +74,8 @@ impl Wrapping {
     pub(super) fn stock(self, chance: &mut Chance) -> Vec<Cmd> {
         let count = pick(&[32, 32, 21_000], chance);
         let name = |at: usize| format!("{at:x<0$}", if at < 4 { 0 } else { LARGE / count });
-        let (names, long) = ((0..count).map(name).collect::<Vec<_>>(), "x".repeat(LARGE / 32));
+        let names = (0..count).map(name).collect::<Vec<_>>();
+        let long = "x".repeat(LARGE / 32);
         let values: Vec<_> = (0..count).map(|at| (at, &long[..LARGE / count])).collect();
         let scores: Vec<_> = names.iter().enumerate().collect();
         let ties: Vec<_> = names.iter().map(|name| (0, name)).collect();
@@ -115,7 +116,8 @@ impl Wrapping {
             crosses: self == Self::Across,
             fresh: pick(&[None, None, None, Some(0), Some(1)], chance),
         };
-        let (mut refill, door) = (Vec::new(), self.door(chance));
+        let mut refill = Vec::new();
+        let door = self.door(chance);
         let mut named = |turn| keys.rename(&command, turn, &mut refill);
         let mut request = match self {
             Self::Alone | Self::Forwarded | Self::Protocol => vec![named(0)],
@@ -195,7 +197,8 @@ impl Keys {
         let mut places = 0..;
         let rename = |word: &Vec<u8>| {
             let [b'{', _, b'}', letter, b'0'..=b'9'] = word[..] else { return word.clone() };
-            let (place, letter) = (places.next().expect("it has no end"), char::from(letter));
+            let place = places.next().expect("it has no end");
+            let letter = char::from(letter);
             let stem = format!("{}{letter}", TAGS[usize::from(self.crosses) * (turn + place) % 2]);
             if !self.writes {
                 return format!("{stem}0").into();

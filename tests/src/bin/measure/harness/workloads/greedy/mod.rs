@@ -93,7 +93,8 @@ impl Greedy {
         store(keyspace, &wrapping.stock(chance), connection)?;
         let payload: Option<Vec<u8>> =
             retry(PATIENCE, || cmd("DUMP").arg("{a}h0").query(connection))?;
-        let (payload, mut loads) = (payload.unwrap_or_default(), Vec::new());
+        let payload = payload.unwrap_or_default();
+        let mut loads = Vec::new();
         for row in rows {
             let chance = &mut self.chance(&format!("{wrapping:?} {}", row.spec.name));
             let each = 0..(wave.clients / rows.len()).max(1);
@@ -132,7 +133,8 @@ impl Workload for Greedy {
     }
 
     fn run(&self, _role: usize, client: &mut Client<'_>) {
-        let (mut loads, mut crowd) = (Some(self.loads_at(client)), None);
+        let mut loads = Some(self.loads_at(client));
+        let mut crowd = None;
         client.repeat(|client| {
             if !self.switch.load(Ordering::SeqCst) {
                 crowd = None;
