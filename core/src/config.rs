@@ -11,7 +11,7 @@ use crate::ids::{ClusterId, EngineId, NodeId};
 use crate::time::Span;
 
 pub use bug::Bug;
-pub(crate) use bug::planted;
+pub(crate) use bug::{names, planted};
 pub use flaw::Flaw;
 pub(crate) use size::Size;
 

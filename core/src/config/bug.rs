@@ -497,15 +497,23 @@ impl Bug {
     }
 }
 
+/// The names of all planted bugs. Each has the type of its list, so the compiler rejects a
+/// [`Bug`] that is compared with the chosen [`Flaw`](super::Flaw).
+pub(crate) mod names {
+    pub(crate) use super::Bug::*;
+    pub(crate) use crate::config::Flaw::*;
+}
+
 /// The protocol's own expression comes first. If the bug is active, the expression after `=>`
 /// replaces it: `planted!(self.durable, config.bug, AckBeforeDurable => last)`. Where a bug does
-/// something else, `planted!(NoRelay, config.bug)` is true if it is active.
+/// something else, `planted!(NoRelay, config.bug)` is true if it is active. A
+/// [`Flaw`](super::Flaw) is written alike: `planted!(is_due, context.flaw, NoProbe => false)`.
 macro_rules! planted {
     ($bug:ident, $chosen:expr) => {
-        $crate::config::Bug::$bug.active($chosen)
+        $crate::config::names::$bug.active($chosen)
     };
     ($right:expr, $chosen:expr, $bug:ident => $wrong:expr) => {
-        if $crate::config::Bug::$bug.active($chosen) { $wrong } else { $right }
+        if $crate::config::names::$bug.active($chosen) { $wrong } else { $right }
     };
 }
 pub(crate) use planted;

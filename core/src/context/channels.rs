@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::command::connection::is_of_sentinel;
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Request};
 use crate::event::Event;
@@ -91,7 +91,7 @@ impl Context<'_> {
     /// Closes the subscribers of this engine that may have missed a message. A client is owed none
     /// before its SUBSCRIBE is answered.
     pub(crate) fn close_listeners(&mut self) {
-        let closes_all = Flaw::LossClosesNewSubscriber.active(self.flaw);
+        let closes_all = planted!(LossClosesNewSubscriber, self.flaw);
         for (_, client) in self.sessions.iter_mut() {
             if client.is_listening() || closes_all && client.connection.is_subscriber() {
                 client.hang_up(self.out);

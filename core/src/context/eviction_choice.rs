@@ -9,7 +9,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::context::accesses::Accesses;
 use crate::ids::{KEYSPACES, Keyspace};
@@ -203,10 +203,10 @@ impl Victims {
             // Of two keys that this replica has not seen in use, the older write goes first.
             (rank, candidate.version)
         });
-        if Flaw::LongestTtlEvicted.active(context.flaw) && policy == Policy::VolatileTtl {
+        if planted!(LongestTtlEvicted, context.flaw) && policy == Policy::VolatileTtl {
             candidates.reverse();
         }
-        if Flaw::WholeSampleEvicted.active(context.flaw) {
+        if planted!(WholeSampleEvicted, context.flaw) {
             return candidates;
         }
         let mut freed = 0;

@@ -202,7 +202,8 @@ impl Context<'_> {
     #[inline]
     pub(crate) fn is_early_watch(&self, spec: &Spec) -> bool {
         let is_early = || self.ring.epoch().0 == 0 && self.ring.level() < Level::RELEASE_0_3;
-        spec.id == WATCH && is_early() && !Flaw::WatchBeforeFounding.active(self.flaw)
+        let is_early_watch = spec.id == WATCH && is_early();
+        planted!(is_early_watch, self.flaw, WatchBeforeFounding => false)
     }
 
     /// Lets another thread free something large.

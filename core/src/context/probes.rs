@@ -7,7 +7,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::ids::NodeId;
 use crate::resp::ArgsBuffer;
@@ -54,7 +54,8 @@ impl Probes {
         }
         // Short commands are sent again soon enough.
         let is_long = context.config.way_of(sent.bytes as u64) >= silence;
-        if !is_long || now.since(sent.quiet_since) < silence || Flaw::NoProbe.active(context.flaw) {
+        let is_due = is_long && now.since(sent.quiet_since) >= silence;
+        if !planted!(is_due, context.flaw, NoProbe => false) {
             return None;
         }
         let oldest = Some((sent.oldest, sent.node));

@@ -15,7 +15,7 @@ use core::cell::Cell;
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::{Identity, LongCommand, Scope, can_run_later};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::context::work::{recall_script, refuse_apart, start_apart, start_twin};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
@@ -186,7 +186,7 @@ impl ReadQueue {
     pub(crate) fn end(&mut self, name: (PartitionId, u64), flaw: Flaw) {
         self.scripts.remove(&name);
         match self.running.remove(&name) {
-            Some((Way::Node(_), Some(_))) if Flaw::ForwardedReadKeepsRoom.active(flaw) => {}
+            Some((Way::Node(_), Some(_))) if planted!(ForwardedReadKeepsRoom, flaw) => {}
             Some((way, Some(bytes))) => *self.reserved.entry(way).or_default() -= bytes,
             Some((_, None)) => self.unsized_reads -= 1,
             None => {}
@@ -255,7 +255,7 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
 /// Whether a read can build its reply later.
 fn can_wait(Request { spec, args, .. }: &Request<'_>, context: &Context<'_>) -> bool {
     can_run_later(spec, args)
-        || spec.runs_script() && !Flaw::ScriptRepliesCannotWait.active(context.flaw)
+        || planted!(spec.runs_script(), context.flaw, ScriptRepliesCannotWait => false)
 }
 
 /// Whether a read may build a small reply although the share is full. Such replies cannot pile up:

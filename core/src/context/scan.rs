@@ -1,7 +1,7 @@
 //! One step of SCAN at a replica.
 
 use crate::command::{self, Cursor, Outcome, Reading, ScanOptions, ScanStep, Start, parse_integer};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::effort::{self, Task};
 use crate::ids::{Keyspace, PartitionId};
@@ -52,7 +52,7 @@ pub(crate) fn scan(
         (Ok(place), None, Ok(options)) => reply.bounded(|reply| {
             let options =
                 ScanOptions { count: options.count.min(longest_step(context)), ..options };
-            let stays_long = Flaw::CursorStaysLong.active(context.flaw);
+            let stays_long = planted!(CursorStaysLong, context.flaw);
             let level = if stays_long { Level::FIRST } else { context.ring.level() };
             let start = Start { place, grain: Grain::Coarse };
             let cursor = |next| step.cursor(next, level);

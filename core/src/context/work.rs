@@ -8,7 +8,7 @@ use crate::command::{Draft, LongCall, LongCommand, LongPiece, LongResult};
 use crate::context::{Context, Origin, read_queue};
 use crate::crdt::WriteApart;
 use crate::ids::{ClientId, NodeId, PartitionId};
-use crate::message::{Answer, Opening, Piece, Ticket, open_answer};
+use crate::message::{Answer, Fragment, Opening, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
 use crate::ring::Change;
 use crate::session::LOST;
@@ -149,7 +149,7 @@ impl Context<'_> {
     }
 
     /// Takes a piece of a long message. Returns its frame once that is complete.
-    pub(crate) fn take_piece(&mut self, from: NodeId, piece: &Piece<'_>) -> Option<Vec<u8>> {
+    pub(crate) fn take_piece(&mut self, from: NodeId, piece: &Fragment<'_>) -> Option<Vec<u8>> {
         if piece.from == 0 {
             self.lines.make_room(from, piece, self.link_share());
         }

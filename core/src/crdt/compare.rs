@@ -24,13 +24,13 @@ use core::ops::Range;
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64};
 use crate::config::{Size, planted};
 use crate::crdt::delta::{Delta, Deltas, Dots};
-use crate::crdt::draft::hash_of;
 use crate::crdt::entry::{Entry, VERSION};
 use crate::crdt::orphans::deciding;
 use crate::crdt::position::{ALL_RANGES, Position};
 use crate::crdt::record::{Cell, Form, Record, Records, put_length};
 use crate::crdt::rules::{Effect, Source, State};
 use crate::crdt::shelf::Shelf;
+use crate::crdt::working_copy::hash_of;
 use crate::dots::{Dot, Seen};
 use crate::ids::Key;
 use crate::rope::Rope;
@@ -224,8 +224,8 @@ pub(crate) fn start_of_piece(piece: &[u8]) -> Result<Position, Malformed> {
     Position::take(&mut Reader::new(piece.get(1..).ok_or(Malformed)?))
 }
 
-/// A piece, of which every byte is checked.
-pub(super) struct Piece<'a> {
+/// The records in which some ranges differ: one piece of a comparison. Every byte is checked.
+pub(super) struct Diff<'a> {
     span: Range<Position>,
     lists: Vec<List<'a>>,
     /// The keys that it must not change.
@@ -239,7 +239,7 @@ struct List<'a> {
     deltas: Deltas<'a>,
 }
 
-impl<'a> Piece<'a> {
+impl<'a> Diff<'a> {
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
         let version = reader.u8()?;
@@ -310,7 +310,7 @@ impl<'a> Piece<'a> {
         }
         let deltas = Deltas::trusted(&entry[deltas..]);
         let effect = if prepare(state, &entry[start..], deltas) {
-            state.apply(deltas, Source::Piece)
+            state.apply(deltas, Source::Diff)
         } else {
             let dots = deltas.flat_map(|delta| delta.added).map(Record::dot);
             let news = dots.filter(|dot| !state.history.seen().contains(*dot));

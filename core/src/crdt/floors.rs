@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::crdt::delta::Dots;
 use crate::crdt::record::{Cell, Rank};
 use crate::crdt::write::Writer;
@@ -51,10 +51,8 @@ impl LostFloors {
             let state = &mut *writer.state;
             state.finish_purges_of(key);
             let floor = state.shelf.head(key).floor().max(state.shelf.floor(keyspace));
-            if floor.is_none_or(|floor| floor.time < just_below(string.time))
-                && state.keeps_ends
-                && !Flaw::FloorLostWithType.active(state.flaw)
-            {
+            let is_too_low = floor.is_none_or(|floor| floor.time < just_below(string.time));
+            if is_too_low && planted!(state.keeps_ends, state.flaw, FloorLostWithType => false) {
                 // A peer that still held the string would drop the lower tombstone.
                 let mut dot = Vec::new();
                 string.dot.put(&mut dot);

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::config::planted;
-use crate::crdt::compare::{self, Piece};
+use crate::crdt::compare::{self, Diff};
 use crate::crdt::entry::{Batch, Entry};
 use crate::crdt::floors::LostFloors;
 use crate::crdt::orphans::{Arrival, Orphans};
@@ -122,7 +122,7 @@ impl Crdt {
     fn apply_entry(&mut self, entry: Entry<'_>) -> bool {
         match entry {
             Entry::Batch(batch) => self.apply_batch(batch),
-            Entry::Repair(deltas) => self.state.apply(deltas, Source::Piece).changed,
+            Entry::Repair(deltas) => self.state.apply(deltas, Source::Diff).changed,
             Entry::Merged(seen) => self.state.history.add(&seen),
         }
     }
@@ -177,7 +177,7 @@ impl Crdt {
         receiving: Receiving,
         entry: &mut Vec<u8>,
     ) -> Result<Option<(Taken, bool)>, Malformed> {
-        let mut piece = Piece::decode(piece)?;
+        let mut piece = Diff::decode(piece)?;
         if piece.start() != *at {
             return Ok(None);
         }

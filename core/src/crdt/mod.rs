@@ -47,11 +47,10 @@
 //! become deltas over several turns. Removals of many records do likewise: see [`Crdt::is_busy`].
 //!
 //! Each file describes its own bytes: `record`, `delta`, `entry`, `compare` and `snapshot` those
-//! that leave the process, `draft` and `shelf` those in memory.
+//! that leave the process, `working_copy` and `shelf` those in memory.
 
 mod compare;
 mod delta;
-mod draft;
 mod entry;
 mod floors;
 mod history;
@@ -71,6 +70,7 @@ mod sweep;
 mod tests;
 mod upkeep;
 mod view;
+mod working_copy;
 mod write;
 
 use alloc::borrow::Cow;

@@ -11,7 +11,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::purge::first_names;
 use crate::crdt::record::{Cell, Form, Record, Records};
@@ -310,7 +310,7 @@ impl<'a> Search<'a> {
 
     /// Below the level of R21, a replica removes only its own slots.
     fn takes_all(&self) -> bool {
-        self.state.keeps_ends && !Flaw::OrphansLiveOn.active(self.state.flaw)
+        planted!(self.state.keeps_ends, self.state.flaw, OrphansLiveOn => false)
     }
 
     fn arriving(&self, cell: Cell<'a>) -> impl Iterator<Item = Record<'a>> {

@@ -10,9 +10,9 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::crdt::draft::Part;
 use crate::crdt::record::{Rank, Record, Records};
 use crate::crdt::rules::{Source, State, part_of};
+use crate::crdt::working_copy::Part;
 use crate::ids::{Key, Keyspace};
 
 /// The records that must go.
@@ -67,7 +67,7 @@ impl State {
     #[inline]
     pub(super) fn purge_at_once(&mut self, key: Key<'_>, doom: Doom) -> bool {
         self.remove(Part::Own, |record| doom.takes(record));
-        let elements = self.draft.head().elements;
+        let elements = self.working.head().elements;
         let (none, all) = match doom {
             Doom::Below(floor) => (elements.tally.records == 0, elements.latest < floor.time),
             Doom::Typed => {
@@ -76,7 +76,7 @@ impl State {
         };
         let drops = !none && all && self.history.covers_records();
         if drops {
-            self.shelf.drop_elements(key, &mut self.draft);
+            self.shelf.drop_elements(key, &mut self.working);
         }
         none || drops
     }
@@ -98,7 +98,7 @@ impl State {
             Extent::Key { name: key.name.to_vec(), element: element.map(<[u8]>::to_vec), record };
         let purge = Purge { keyspace: key.keyspace, doom, source, cursor: 0, extent };
         self.advance(purge, self.steps);
-        self.shelf.open(key, element, &mut self.draft);
+        self.shelf.open(key, element, &mut self.working);
     }
 
     /// Lets a new tombstone remove the lower records of its keyspace.
@@ -191,7 +191,7 @@ impl State {
         if let Extent::Key { name, element, record } = extent {
             let key = Key { keyspace, name };
             let element = element.as_deref();
-            self.shelf.open(key, element, &mut self.draft);
+            self.shelf.open(key, element, &mut self.working);
             Records(record).for_each(|new| _ = self.place(key, part_of(element), new, source));
             self.close(key, element, source);
         }
@@ -201,7 +201,7 @@ impl State {
     /// Applies the tombstone of a keyspace to one key.
     fn purge_key(&mut self, key: Key<'_>, doom: Doom, source: Source) {
         self.finish_elements(key);
-        self.shelf.open(key, None, &mut self.draft);
+        self.shelf.open(key, None, &mut self.working);
         if !self.purge_at_once(key, doom) {
             self.begin_purge(key, None, doom, None, source);
         }
@@ -209,7 +209,7 @@ impl State {
     }
 
     fn purge_element(&mut self, key: Key<'_>, name: &[u8], doom: Doom, source: Source) {
-        self.shelf.open(key, Some(name), &mut self.draft);
+        self.shelf.open(key, Some(name), &mut self.working);
         self.remove(Part::Element, |record| doom.takes(record));
         self.close(key, Some(name), source);
     }

@@ -7,13 +7,13 @@ use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::crdt::delta::{Delta, Dots};
-use crate::crdt::draft::{Draft, Part};
 use crate::crdt::floors::LostFloors;
 use crate::crdt::history::History;
 use crate::crdt::purge::{Doom, Purge};
 use crate::crdt::record::{Cell, Record};
 use crate::crdt::shelf::Shelf;
 use crate::crdt::view::View;
+use crate::crdt::working_copy::{Part, WorkingCopy};
 use crate::dots::Seen;
 use crate::ids::{Key, Keyspace};
 
@@ -25,7 +25,7 @@ pub(super) enum Source {
     /// A batch. Its dots enter `seen` at its end.
     Batch,
     /// A piece of a comparison.
-    Piece,
+    Diff,
     /// A snapshot, whose `seen` has come first.
     Snapshot,
 }
@@ -51,14 +51,14 @@ pub(super) struct State {
     /// Whether the cluster has the level for R20 and R21. Deltas apply alike at any level.
     pub(super) keeps_ends: bool,
     /// The key that is being changed.
-    pub(super) draft: Draft,
+    pub(super) working: WorkingCopy,
     /// The cells that a purge visits before it waits for later turns.
     pub(super) steps: usize,
     pub(super) bug: Bug,
     pub(super) flaw: Flaw,
 }
 
-/// The cell in a draft that a change is about.
+/// The cell in a working copy that a change is about.
 pub(super) fn part_of(element: Option<&[u8]>) -> Part {
     if element.is_some() { Part::Element } else { Part::Own }
 }
@@ -72,7 +72,7 @@ impl State {
             purges: Vec::new(),
             lost_floors: LostFloors::default(),
             keeps_ends: false,
-            draft: Draft::default(),
+            working: WorkingCopy::default(),
             steps: config.limits.write_steps.max(1),
             bug: config.bug,
             flaw: Flaw::None,
@@ -130,14 +130,14 @@ impl State {
     ) {
         let part = part_of(element);
         self.finish_purges_of(key);
-        self.shelf.open(key, element, &mut self.draft);
+        self.shelf.open(key, element, &mut self.working);
         for dot in removed {
             let by_name = planted!(RemovedByName, self.bug) && source == Source::Batch;
             let by_name = by_name && part == Part::Element;
             let was_held = self.remove(part, |record| record.dot() == dot || by_name);
             effect.changed |= was_held || self.history.note_gone(dot);
         }
-        let is_held = |new: Record<'_>| self.draft.records(part).any(|it| it.dot() == new.dot());
+        let is_held = |new: Record<'_>| self.working.records(part).any(|it| it.dot() == new.dot());
         if let Some(new) = new.filter(|new| self.is_news(*new, source) && !is_held(*new)) {
             effect.changed = true;
             effect.added += u64::from(self.admit(key, element, new, source));
@@ -182,8 +182,8 @@ impl State {
         let rank = new.rank();
         let bug = self.bug;
         let continues = |later: Record<'_>, earlier: Record<'_>| planted!(later.continues(earlier), bug, SlotsOfOneActorAddUp => false);
-        let floor = self.draft.head().floor().max(self.shelf.floor(key.keyspace));
-        if floor > Some(rank) || self.draft.records(part).any(|held| continues(held, new)) {
+        let floor = self.working.head().floor().max(self.shelf.floor(key.keyspace));
+        if floor > Some(rank) || self.working.records(part).any(|held| continues(held, new)) {
             self.history.note_gone(new.dot());
             return false;
         }
@@ -191,10 +191,10 @@ impl State {
             Some(Doom::Below(rank))
         } else {
             self.remove(part, |held| continues(new, held));
-            (self.clashes(new) && rank > self.draft.head().top()).then_some(Doom::Typed)
+            (self.clashes(new) && rank > self.working.head().top()).then_some(Doom::Typed)
         };
         if matches!(doom, Some(Doom::Typed))
-            && let Some(string) = self.draft.records(Part::Own).find(|held| held.is_string())
+            && let Some(string) = self.working.records(Part::Own).find(|held| held.is_string())
         {
             self.lost_floors.note_lost(key, string.rank());
         }
@@ -227,17 +227,17 @@ impl State {
         if new.is_floor() {
             self.lost_floors.note_floor(key, new.rank().time);
         }
-        if matches!(source, Source::Piece | Source::Snapshot) {
+        if matches!(source, Source::Diff | Source::Snapshot) {
             self.history.note_held(new.dot());
         }
-        self.shelf.insert(key, &mut self.draft, part, new, &self.view.store);
+        self.shelf.insert(key, &mut self.working, part, new, &self.view.store);
         true
     }
 
     /// Whether the open key has another type than a new record.
     #[inline]
     fn clashes(&self, new: Record<'_>) -> bool {
-        let kinds = new.kind().zip(self.draft.head().kind());
+        let kinds = new.kind().zip(self.working.head().kind());
         planted!(kinds.is_some_and(|(theirs, ours)| theirs != ours), self.bug, TypesMix => false)
     }
 
@@ -245,7 +245,7 @@ impl State {
     #[inline]
     pub(super) fn remove(&mut self, part: Part, goes: impl Fn(Record<'_>) -> bool) -> bool {
         let mut any = false;
-        self.draft.remove(part, |record| {
+        self.working.remove(part, |record| {
             let goes = goes(record);
             if goes {
                 self.history.note_removed(record.dot());
@@ -259,18 +259,18 @@ impl State {
     /// Stores the open key, and shows what has changed.
     #[inline]
     pub(super) fn close(&mut self, key: Key<'_>, element: Option<&[u8]>, source: Source) {
-        let Self { shelf, view, draft, .. } = self;
-        let element = element.filter(|_| draft.has_changed(Part::Element));
-        if element.is_none() && !draft.has_changed(Part::Own) {
+        let Self { shelf, view, working, .. } = self;
+        let element = element.filter(|_| working.has_changed(Part::Element));
+        if element.is_none() && !working.has_changed(Part::Own) {
             return;
         }
-        shelf.store(key, element, draft);
+        shelf.store(key, element, working);
         if source == Source::Own {
             return;
         }
-        let show = |name| view.show_element(key, name, draft.records(Part::Element));
-        if element.is_some_and(show) || draft.has_changed(Part::Own) {
-            view.show_key(key, draft.head(), shelf);
+        let show = |name| view.show_element(key, name, working.records(Part::Element));
+        if element.is_some_and(show) || working.has_changed(Part::Own) {
+            view.show_key(key, working.head(), shelf);
         }
     }
 
@@ -305,7 +305,7 @@ impl State {
             self.history.note_removed(old.dot);
         }
         self.purge_keyspace(keyspace, new, source);
-        if matches!(source, Source::Piece | Source::Snapshot) {
+        if matches!(source, Source::Diff | Source::Snapshot) {
             self.history.note_held(new.dot());
         }
         effect.added += 1;

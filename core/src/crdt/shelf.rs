@@ -12,8 +12,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::config::EngineConfig;
-use crate::crdt::draft::{Draft, Head, Part, Tally, oldest_leftover};
 use crate::crdt::record::{Cell, Rank, Record, Records};
+use crate::crdt::working_copy::{Head, Part, Tally, WorkingCopy, oldest_leftover};
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::rope::Rope;
 use crate::store::{Due, Field, Items, Kind, Store, Text, Value, Version};
@@ -184,26 +184,26 @@ impl Shelf {
         }
     }
 
-    /// Copies the head of a key into a draft, and the cell of an element.
+    /// Copies the head of a key into a working copy, and the cell of an element.
     #[inline]
-    pub(super) fn open(&self, key: Key<'_>, element: Option<&[u8]>, draft: &mut Draft) {
+    pub(super) fn open(&self, key: Key<'_>, element: Option<&[u8]>, working: &mut WorkingCopy) {
         let cell = element.map(|name| self.cell(Cell::Element(key, name)));
-        draft.reset(self.secret, self.head(key), cell.unwrap_or_default());
+        working.reset(self.secret, self.head(key), cell.unwrap_or_default());
     }
 
-    /// Adds a record to the draft of a key. The bytes of a long string are stored at once, or
-    /// shared with the `view` if a command has put them there.
+    /// Adds a record to the working copy of a key. The bytes of a long string are stored at once,
+    /// or shared with the `view` if a command has put them there.
     #[inline]
     pub(super) fn insert(
         &mut self,
         key: Key<'_>,
-        draft: &mut Draft,
+        working: &mut WorkingCopy,
         part: Part,
         new: Record<'_>,
         view: &Store,
     ) {
         if !new.is_long() {
-            return draft.insert(part, new);
+            return working.insert(part, new);
         }
         let shown = view.get(key).and_then(|value| value.text().ok());
         if shown.is_some_and(|text| text.sparse().is_none() && text == new.value().into()) {
@@ -213,19 +213,19 @@ impl Shelf {
         }
         self.buffer.clear();
         new.put_apart(&mut self.buffer);
-        Records(&self.buffer).for_each(|apart| draft.insert(part, apart));
+        Records(&self.buffer).for_each(|apart| working.insert(part, apart));
     }
 
     /// Stores what [`Shelf::open`] has copied, with its changes.
     #[inline]
-    pub(super) fn store(&mut self, key: Key<'_>, element: Option<&[u8]>, draft: &Draft) {
-        if let Some(name) = element.filter(|_| draft.has_changed(Part::Element)) {
-            let mut cell = draft.records(Part::Element);
+    pub(super) fn store(&mut self, key: Key<'_>, element: Option<&[u8]>, working: &WorkingCopy) {
+        if let Some(name) = element.filter(|_| working.has_changed(Part::Element)) {
+            let mut cell = working.records(Part::Element);
             let value = cell.0;
             let due = oldest_leftover(Records(value), cell.any(|record| record.kind().is_some()));
             self.put_element(key, Field { name, value, expires_at: due });
         }
-        let head = draft.head();
+        let head = working.head();
         if head.own.0.is_empty() && head.elements.tally.records == 0 {
             self.heads.remove(key, self.version);
         } else {
@@ -234,12 +234,12 @@ impl Shelf {
         if self.long.len(key.keyspace) > 0 && !{ head.own }.any(Record::is_apart) {
             self.long.remove(key, self.version);
         }
-        let (change, latest) = draft.change();
+        let (change, latest) = working.change();
         self.count(key, change, latest);
     }
 
-    /// Makes a short string the only record of a key, without a draft. Returns false, and changes
-    /// nothing, unless it is above all records, and these are all in the head.
+    /// Makes a short string the only record of a key, without a working copy. Returns false, and
+    /// changes nothing, unless it is above all records, and these are all in the head.
     #[inline]
     pub(super) fn replace_all(&mut self, key: Key<'_>, new: Record<'_>) -> bool {
         let head = self.head(key);
@@ -261,10 +261,10 @@ impl Shelf {
         true
     }
 
-    /// Removes all elements of the key of a draft at once.
-    pub(super) fn drop_elements(&mut self, key: Key<'_>, draft: &mut Draft) {
+    /// Removes all elements of the key of a working copy at once.
+    pub(super) fn drop_elements(&mut self, key: Key<'_>, working: &mut WorkingCopy) {
         self.elements.remove(key, self.version);
-        draft.forget_elements();
+        working.forget_elements();
     }
 
     /// Removes all records of a keyspace at once.

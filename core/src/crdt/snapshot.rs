@@ -16,11 +16,11 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
 use crate::config::{EngineConfig, planted};
 use crate::crdt::delta::{Delta, Deltas, Dots};
-use crate::crdt::draft::Head;
 use crate::crdt::entry::VERSION;
 use crate::crdt::record::{Cell, Content, Record, Records};
 use crate::crdt::rules::{Source, State};
 use crate::crdt::shelf::{Shelf, head_in, new_store};
+use crate::crdt::working_copy::Head;
 use crate::dots::Seen;
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::{Field, Kind, Store, Version};
@@ -158,8 +158,8 @@ fn take_head(
             return Err(Malformed);
         }
     }
-    state.shelf.open(key, None, &mut state.draft);
-    state.draft.raise_top(head.top());
+    state.shelf.open(key, None, &mut state.working);
+    state.working.raise_top(head.top());
     state.close(key, None, Source::Snapshot);
     Ok(())
 }

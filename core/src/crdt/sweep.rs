@@ -4,8 +4,8 @@
 //! are ordinary deltas.
 
 use crate::config::planted;
-use crate::crdt::draft::leftovers;
 use crate::crdt::record::{Cell, Form, Record};
+use crate::crdt::working_copy::leftovers;
 use crate::crdt::write::Writer;
 use crate::dots::Seen;
 use crate::ids::{KEYSPACES, Key, Keyspace};

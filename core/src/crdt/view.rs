@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 
 use crate::command::{decimal, parse_integer};
 use crate::config::EngineConfig;
-use crate::crdt::draft::Head;
 use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::crdt::shelf::{Shelf, new_store};
+use crate::crdt::working_copy::Head;
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::{Edited, Field, Kind, Score, Store, Version};
 use crate::time::WallTime;

@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use crate::command::{Merging, Note, parse_integer};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::crdt::delta::Dots;
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::floors::just_below;
@@ -91,7 +91,7 @@ impl Writer<'_> {
         if !self.state.shelf.head(key).has_content() {
             return true;
         }
-        if Flaw::EndBuriesUnseen.active(self.state.flaw) {
+        if planted!(EndBuriesUnseen, self.state.flaw) {
             self.bury(key);
             return true;
         }

@@ -8,7 +8,7 @@ use crate::engine::clients::server::node_wide::NO_PARTITION;
 use crate::engine::{Engine, Turn};
 use crate::ids::EngineId;
 use crate::message::{
-    self, Eventual, Finding, Handback, Handoff, LOCAL_PIECE, Memo, Message, Piece, QueryReply,
+    self, Eventual, Finding, Fragment, Handback, Handoff, LOCAL_PIECE, Memo, Message, QueryReply,
 };
 use crate::resp::ArgsBuffer;
 use crate::ring::Change;
@@ -88,7 +88,7 @@ impl Turn<'_> {
         self.handoff(me, &own);
     }
 
-    fn on_local_piece(&mut self, from: EngineId, piece: &Piece<'_>) {
+    fn on_local_piece(&mut self, from: EngineId, piece: &Fragment<'_>) {
         let Engine { shared, partitions, clients, .. } = &mut *self.engine;
         let Some(frame) = shared.lines.arrive_local(from, piece).map(Bytes::from) else { return };
         match message::decode_long(&frame, &mut Rope::default()) {

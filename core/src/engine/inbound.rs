@@ -12,7 +12,7 @@ use alloc::collections::BTreeMap;
 
 use crate::context::Context;
 use crate::ids::NodeId;
-use crate::message::{self, Message, Piece};
+use crate::message::{self, Fragment, Message};
 use crate::time::Instant;
 
 /// The large commands that are on their way in, or wait for room, by sender.
@@ -41,7 +41,7 @@ impl Inbound {
     pub(super) fn screen<'a>(
         &mut self,
         from: NodeId,
-        piece: &Piece<'a>,
+        piece: &Fragment<'a>,
         context: &Context<'_>,
     ) -> Verdict<'a> {
         let now = context.now.mono;
@@ -73,7 +73,7 @@ impl Inbound {
     }
 
     /// A later piece shares the fate of the first.
-    fn follow(&mut self, from: NodeId, piece: &Piece<'_>, now: Instant) -> Verdict<'static> {
+    fn follow(&mut self, from: NodeId, piece: &Fragment<'_>, now: Instant) -> Verdict<'static> {
         let Some(transfer) = self.0.get_mut(&from).filter(|it| it.number == piece.number) else {
             return Verdict::Keep;
         };

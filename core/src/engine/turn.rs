@@ -15,8 +15,8 @@ use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, Life, NodeId, PartitionId};
 use crate::message::{
-    self, AppendEntries, AppendRefused, AppendReply, AskRepairs, Eventual, Heartbeat,
-    InstallSnapshot, InstallSnapshotReply, Message, Piece, Repairs, RequestVote, RequestVoteReply,
+    self, AppendEntries, AppendRefused, AppendReply, AskRepairs, Eventual, Fragment, Heartbeat,
+    InstallSnapshot, InstallSnapshotReply, Message, Repairs, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{self, Args, ParseError};
@@ -216,7 +216,7 @@ impl Turn<'_> {
     }
 
     /// Takes a piece of a long message.
-    fn on_piece(&mut self, from: NodeId, piece: &Piece<'_>) -> Result<(), Malformed> {
+    fn on_piece(&mut self, from: NodeId, piece: &Fragment<'_>) -> Result<(), Malformed> {
         let context = &mut self.engine.shared.context(self.out);
         if piece.from == 0 && message::is_too_long(piece.bytes, &context.config.limits) {
             return Err(Malformed);

@@ -289,12 +289,12 @@ pub(super) struct Asked<'a> {
 /// The piece that each node got last. Only repeated requests wait for an empty line. Otherwise long
 /// summaries could keep a line busy, and a comparison waiting, for ever.
 #[derive(Debug, Default)]
-pub(super) struct SentPieces {
+pub(super) struct SentDiffs {
     /// A hash of the request, and the time by which the piece has arrived or is lost.
     last: BTreeMap<NodeId, (u64, Instant)>,
 }
 
-impl SentPieces {
+impl SentDiffs {
     /// Sends a piece, if `crdt` is still the replica of the summary (R13).
     pub(super) fn answer(
         &mut self,

@@ -22,25 +22,49 @@ pub(super) struct Inbox {
     report_at: Option<Instant>,
 }
 
+/// Whether the replica here can run a forwarded command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Readiness {
+    Ready,
+    /// It can run no command now.
+    Busy,
+    /// This command has to wait. The refusal names this node, which lets the sender go on with
+    /// other clients.
+    Held,
+    /// No replica here takes commands.
+    Absent,
+}
+
+impl Readiness {
+    fn fate(self) -> Fate {
+        match self {
+            Self::Ready => Fate::Done,
+            Self::Busy | Self::Held => Fate::Busy,
+            Self::Absent => Fate::NotLeader,
+        }
+    }
+}
+
 impl Inbox {
     /// Whether a node has sent commands to this life.
     pub(super) fn knows(&self, node: NodeId) -> bool {
         self.receivers.contains_key(&node)
     }
 
-    /// Returns whether a command has to run now. With [`Fate::Done`], the replica can run it. If it
-    /// `is_held`, the refusal names this node, which lets the sender go on with other clients.
+    /// Returns whether a command has to run now. Refuses it if the replica is not ready.
     pub(super) fn admits(
         &mut self,
-        (from, partition): (NodeId, PartitionId),
+        from: NodeId,
+        partition: PartitionId,
         command: &Command<'_>,
-        (fate, is_held): (Fate, bool),
+        readiness: Readiness,
         context: &mut Context<'_>,
     ) -> bool {
         let Command { life, attempt, place, id, .. } = *command;
         if command.receiver != context.life {
             return false;
         }
+        let fate = readiness.fate();
         let is_late = fate == Fate::Done && context.now.wall >= command.until;
         let is_late = planted!(is_late, context.config.bug, LateCommandTaken => false);
         let fate = if is_late { Fate::Busy } else { fate };
@@ -60,7 +84,7 @@ impl Inbox {
             Arrival::Late => return false,
         };
         let origin = Origin::Peer { node: from, life, attempt, id };
-        let serves = is_held && context.ring.level() >= Level::RELEASE_0_4;
+        let serves = readiness == Readiness::Held && context.ring.level() >= Level::RELEASE_0_4;
         context.not_taken(partition, origin, fate, Term(0), serves.then_some(context.config.node));
         false
     }

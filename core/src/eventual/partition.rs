@@ -7,14 +7,14 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::{self, LongResult};
-use crate::config::{EngineConfig, Flaw};
+use crate::config::{EngineConfig, planted};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::{Choice, is_too_slow};
-use crate::eventual::comparison::{Asked, SentPieces};
+use crate::eventual::comparison::{Asked, SentDiffs};
 use crate::eventual::deferred::Deferred;
-use crate::eventual::inbox::{self, Inbox};
+use crate::eventual::inbox::{self, Inbox, Readiness};
 use crate::eventual::outbox::Outbox;
 use crate::eventual::reads::LongReads;
 use crate::eventual::recover::{Recovered, Restore};
@@ -38,7 +38,7 @@ pub(crate) struct EventualPartition {
     outbox: Outbox,
     choice: Choice,
     inbox: Inbox,
-    sent_pieces: SentPieces,
+    sent_pieces: SentDiffs,
     deferred: Deferred,
     long_reads: LongReads,
     writer: Writer,
@@ -162,7 +162,7 @@ impl EventualPartition {
                 {
                     let request = item.request(&mut buffer);
                     if self.replica.as_mut().is_some_and(|it| it.holds(&request, context)) {
-                        if Flaw::HeldWriteDelaysAll.active(context.flaw) {
+                        if planted!(HeldWriteDelaysAll, context.flaw) {
                             return false;
                         }
                         self.outbox.defer(context);
@@ -235,21 +235,23 @@ impl EventualPartition {
         let replica = self.replica.as_mut().filter(takes);
         if command.args.is_empty() {
             // The engine had no room for them.
-            let fate = if replica.is_some() { Fate::Busy } else { Fate::NotLeader };
-            self.inbox.admits((from, self.id), command, (fate, false), context);
+            let readiness = if replica.is_some() { Readiness::Busy } else { Readiness::Absent };
+            self.inbox.admits(from, self.id, command, readiness, context);
             return Ok(());
         }
         let request = inbox::open(from, command, &mut buffer)?;
-        let mut is_held = false;
-        let fate = match replica {
-            None => Fate::NotLeader,
+        let readiness = match replica {
+            None => Readiness::Absent,
             Some(replica) if replica.takes_forwarded(config) && !is_swamped(from, context) => {
-                is_held = replica.holds(&request, context);
-                if is_held { Fate::Busy } else { Fate::Done }
+                if replica.holds(&request, context) {
+                    Readiness::Held
+                } else {
+                    Readiness::Ready
+                }
             }
-            Some(_) => Fate::Busy,
+            Some(_) => Readiness::Busy,
         };
-        if self.inbox.admits((from, self.id), command, (fate, is_held), context)
+        if self.inbox.admits(from, self.id, command, readiness, context)
             && !refuse(self.id, &request, context)
         {
             self.run(&request, command.level, context);
@@ -332,7 +334,7 @@ impl EventualPartition {
             outbox: Outbox::default(),
             choice: Choice::default(),
             inbox: Inbox::default(),
-            sent_pieces: SentPieces::default(),
+            sent_pieces: SentDiffs::default(),
             deferred: Deferred::default(),
             long_reads: LongReads::default(),
             writer: Writer::default(),

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
@@ -23,7 +23,7 @@ pub(super) fn read(
     let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
     let found = Cell::new(Found::default());
     let mut now = context.now.wall;
-    if Flaw::EventualClockCoarse.active(context.flaw) {
+    if planted!(EventualClockCoarse, context.flaw) {
         now.0 -= now.0 % 1_000;
     }
     let steps = context.config.limits.steps;

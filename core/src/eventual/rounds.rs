@@ -261,7 +261,7 @@ impl Rounds {
 /// Whether the sender of a summary had the same records as this replica, by their digests.
 fn has_equal_records(crdt: &Crdt, offer: &Offer, flaw: Flaw) -> bool {
     let is_equal = offer.head.digest == crdt.digest();
-    is_equal && !Flaw::EqualDigestsCompared.active(flaw)
+    planted!(is_equal, flaw, EqualDigestsCompared => false)
 }
 
 /// Whether `seen` alone lets a summary count as merged. Equal `seen` is not enough: with different

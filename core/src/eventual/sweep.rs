@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::crdt::{Crdt, Keeps, Sweep, Swept};
 use crate::dots::Seen;
@@ -185,8 +185,8 @@ impl Sweeper {
         let mut is_early = false;
         for peer in peers.iter() {
             let unsettled = log_bytes - peer.merged().map_or(0, |merged| merged.log_bytes);
-            let is_too_much = unsettled > config.limits.unsettled_bytes
-                || Flaw::SweptEarlyWithoutNeed.active(context.flaw);
+            let is_too_much = unsettled > config.limits.unsettled_bytes;
+            let is_too_much = planted!(is_too_much, context.flaw, SweptEarlyWithoutNeed => true);
             if is_too_much && !context.peers.connected(peer.node()) {
                 is_early = true;
                 continue;
@@ -196,8 +196,8 @@ impl Sweeper {
         }
         let settled = planted!(settled, config.bug, SweptUnsettled => now);
         let expired = !self.absentees.list.is_empty()
-            && !Flaw::SweptWithoutAbsentee.active(context.flaw)
             && log_bytes - self.absentees.log_bytes <= config.limits.unsettled_bytes;
+        let expired = planted!(expired, context.flaw, SweptWithoutAbsentee => false);
         let sweep = Sweep {
             now,
             settled,

@@ -7,10 +7,10 @@ use super::{
     ASK_REPAIRS, ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, Answer,
     AppendEntries, AppendRefused, AppendReply, AskRepairs, AudienceReport, BLANK, CLIENTS, CROWDED,
     CommandName, DEPARTED, DIGEST, DISK_SHARE, DiskShare, EVENTUAL, EventPlace, FORWARD, Fate,
-    Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat, INSTALL_SNAPSHOT,
-    INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MEMO,
-    MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE,
-    PUBLISHED, Permit, Piece, Published, QUERY, QUERY_REPLY, RELAY, REPAIRS, REQUEST_VOTE,
+    Forward, Fragment, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat,
+    INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING,
+    LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES,
+    PERMIT, PIECE, PUBLISHED, Permit, Published, QUERY, QUERY_REPLY, RELAY, REPAIRS, REQUEST_VOTE,
     REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, Repairs, RequestVote,
     RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
     WITHDRAWN, check, eventual, memo, query, room,
@@ -215,10 +215,10 @@ pub(super) fn flag(byte: u8) -> Result<bool, Malformed> {
     }
 }
 
-fn take_piece<'a>(reader: &mut Reader<'a>) -> Result<Piece<'a>, Malformed> {
+fn take_piece<'a>(reader: &mut Reader<'a>) -> Result<Fragment<'a>, Malformed> {
     let number = reader.u64()?;
     let from = reader.u64()?;
-    Ok(Piece { number, from, last: flag(reader.u8()?)?, bytes: reader.bytes()? })
+    Ok(Fragment { number, from, last: flag(reader.u8()?)?, bytes: reader.bytes()? })
 }
 
 fn take_append<'a>(reader: &mut Reader<'a>) -> Result<AppendEntries<'a>, Malformed> {

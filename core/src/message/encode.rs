@@ -7,10 +7,10 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::{
     ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
     ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused,
-    AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, HANDBACK, HANDOFF,
-    HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
+    AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, Fragment, HANDBACK,
+    HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
     InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message,
-    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Piece, Published, RELAY,
+    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Published, RELAY,
     REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote,
     RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
     WITHDRAWN, check, eventual, memo, query, room,
@@ -415,7 +415,7 @@ fn put_answer(buffer: &mut Vec<u8>, answer: &Answer<'_>) -> usize {
     start
 }
 
-fn put_piece(buffer: &mut Vec<u8>, piece: &Piece<'_>) -> usize {
+fn put_piece(buffer: &mut Vec<u8>, piece: &Fragment<'_>) -> usize {
     let start = begin(buffer, PIECE);
     put_u64(buffer, piece.number);
     put_u64(buffer, piece.from);

@@ -151,7 +151,7 @@ pub(crate) enum Message<'a> {
     QueryReply(QueryReply<'a>),
     Forward(Forward<'a>),
     Answer(Answer<'a>),
-    Piece(Piece<'a>),
+    Piece(Fragment<'a>),
     Eventual(PartitionId, Eventual<'a>),
     Handoff(Handoff<'a>),
     Handback(Handback<'a>),
@@ -332,9 +332,9 @@ pub(crate) struct InstallSnapshotReply {
     pub(crate) refused: bool,
 }
 
-/// A piece of a long frame.
+/// A fragment of a long frame. Scenarios and traces know its message as `Piece`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Piece<'a> {
+pub(crate) struct Fragment<'a> {
     /// The number of the frame among the sender's long ones.
     pub(crate) number: u64,
     /// Its first byte in the frame.

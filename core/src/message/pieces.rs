@@ -8,7 +8,7 @@ use core::mem::take;
 use super::decode::{answered_by, decode, is_answer, length_of};
 use super::encode::{finish_before, put};
 use super::{
-    CommandName, Eventual, Finding, Message, Order, Piece, Query, QueryReply, Question, Report,
+    CommandName, Eventual, Finding, Fragment, Message, Order, Query, QueryReply, Question, Report,
     send,
 };
 use crate::bytes::{BufferPool, Malformed};
@@ -178,7 +178,7 @@ impl Arriving {
     }
 
     /// Takes a piece. Returns whether the frame is complete.
-    fn take(&mut self, piece: &Piece<'_>, pool: &mut BufferPool) -> bool {
+    fn take(&mut self, piece: &Fragment<'_>, pool: &mut BufferPool) -> bool {
         if piece.last {
             self.length = Some(piece.from + piece.bytes.len() as u64);
         }
@@ -244,7 +244,7 @@ impl Line {
             let bytes = shared.as_deref().unwrap_or(&head[..head.len().min(piece)]);
             let from = self.sent as u64;
             let last = head.len() <= piece && frame.payload.is_empty();
-            send(sends, to, &Message::Piece(Piece { number: self.number, from, last, bytes }));
+            send(sends, to, &Message::Piece(Fragment { number: self.number, from, last, bytes }));
             room = room.saturating_sub(bytes.len());
             self.unsent -= bytes.len();
             self.commands -= if frame.is_command { bytes.len() } else { 0 };
@@ -261,7 +261,7 @@ impl Line {
     /// See [`Lines::arrive`].
     fn arrive(
         &mut self,
-        piece: &Piece<'_>,
+        piece: &Fragment<'_>,
         now: Instant,
         pool: &mut BufferPool,
     ) -> Option<Vec<u8>> {
@@ -423,7 +423,7 @@ impl Lines {
     pub(crate) fn arrive(
         &mut self,
         from: NodeId,
-        piece: &Piece<'_>,
+        piece: &Fragment<'_>,
         now: Instant,
     ) -> Option<Vec<u8>> {
         let mut pool = take(&mut self.pool);
@@ -464,7 +464,7 @@ impl Lines {
 
     /// A node begins a frame with this piece. If that has more than `most` bytes, forgets earlier
     /// frames of that size: there is no room for two. A short frame may just have overtaken them.
-    pub(crate) fn make_room(&mut self, from: NodeId, first: &Piece<'_>, most: usize) {
+    pub(crate) fn make_room(&mut self, from: NodeId, first: &Fragment<'_>, most: usize) {
         if length_of(first.bytes) > most {
             self.line(from).arriving.retain(|it| it.number >= first.number || it.memory() <= most);
         }
@@ -516,7 +516,7 @@ impl Lines {
         }
     }
 
-    pub(crate) fn arrive_local(&mut self, from: EngineId, piece: &Piece<'_>) -> Option<Vec<u8>> {
+    pub(crate) fn arrive_local(&mut self, from: EngineId, piece: &Fragment<'_>) -> Option<Vec<u8>> {
         self.by_engine.entry(from).or_default().arrive(piece, Instant(0), &mut self.pool)
     }
 }
@@ -533,11 +533,11 @@ mod tests {
         put(&mut frame, &Message::Leading(&[0; 24]));
         let frames = MOST_ARRIVING as u64 + 1;
         for number in 0..frames {
-            let first = Piece { number, from: 0, last: false, bytes: &frame[..20] };
+            let first = Fragment { number, from: 0, last: false, bytes: &frame[..20] };
             assert_eq!(lines.arrive(node, &first, Instant(0)), None);
         }
         for number in (0..frames).rev() {
-            let rest = Piece { number, from: 20, last: true, bytes: &frame[20..] };
+            let rest = Fragment { number, from: 20, last: true, bytes: &frame[20..] };
             let whole = lines.arrive(node, &rest, Instant(0));
             assert_eq!(whole.as_ref(), (number > 0).then_some(&frame), "the first made room");
         }
@@ -555,10 +555,10 @@ mod tests {
         let short = frame_of(&[0; 24]);
         for (next, survives) in [(&short, true), (&long, false)] {
             let mut lines = Lines::default();
-            let first = Piece { number: 0, from: 0, last: false, bytes: &long[..20] };
+            let first = Fragment { number: 0, from: 0, last: false, bytes: &long[..20] };
             assert_eq!(lines.arrive(node, &first, Instant(0)), None);
-            lines.make_room(node, &Piece { number: 1, bytes: &next[..20], ..first }, 100);
-            let rest = Piece { number: 0, from: 20, last: true, bytes: &long[20..] };
+            lines.make_room(node, &Fragment { number: 1, bytes: &next[..20], ..first }, 100);
+            let rest = Fragment { number: 0, from: 20, last: true, bytes: &long[20..] };
             assert_eq!(lines.arrive(node, &rest, Instant(0)).is_some(), survives);
         }
     }
@@ -591,11 +591,11 @@ mod tests {
         let mut frame = Vec::new();
         put(&mut frame, &Message::Leading(&[0; 24]));
         lines.push_frame(node, frame.clone());
-        let first = Piece { number: 0, from: 0, last: false, bytes: &frame[..20] };
+        let first = Fragment { number: 0, from: 0, last: false, bytes: &frame[..20] };
         assert_eq!(lines.arrive(node, &first, Instant(0)), None);
         lines.drop_leaving(node);
         assert!(!lines.is_busy());
-        let rest = Piece { number: 0, from: 20, last: true, bytes: &frame[20..] };
+        let rest = Fragment { number: 0, from: 20, last: true, bytes: &frame[20..] };
         assert_eq!(lines.arrive(node, &rest, Instant(0)).as_ref(), Some(&frame));
     }
 }

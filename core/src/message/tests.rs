@@ -6,10 +6,10 @@ use super::encode::put;
 use super::{AboutClients, AskRepairs, EntryId, Exchange, Feedback, RedirectStep, Repairs};
 use super::{
     Agreed, Answer, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys,
-    DiskShare, EventPlace, Fate, Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot,
-    InstallSnapshotReply, Lines, Memo, Message, Permit, Piece, Published, Query, QueryReply,
-    Question, Relay, RequestVote, RequestVoteReply, Sequence, SubscriberList, Ticket, UserList,
-    decode,
+    DiskShare, EventPlace, Fate, Finding, Forward, Fragment, Handback, Handoff, Heartbeat,
+    InstallSnapshot, InstallSnapshotReply, Lines, Memo, Message, Permit, Published, Query,
+    QueryReply, Question, Relay, RequestVote, RequestVoteReply, Sequence, SubscriberList, Ticket,
+    UserList, decode,
 };
 use super::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
@@ -395,7 +395,7 @@ fn pieces_of_a_snapshot_come_back() {
 
 #[test]
 fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
-    check(&Message::Piece(Piece { number: 3, from: 9, last: true, bytes: b"piece" }));
+    check(&Message::Piece(Fragment { number: 3, from: 9, last: true, bytes: b"piece" }));
     let mut here = Lines::default();
     let mut there = Lines::default();
     let a = NodeId(1);

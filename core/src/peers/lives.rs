@@ -7,7 +7,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::ids::Life;
 
 /// The lives of its node that a disk has missed.
@@ -148,14 +148,15 @@ impl OwnLives {
                 [Life(0), self.previous, own].contains(&life) || self.ended.contains(&life);
             !is_own && life.number() >= self.previous.number()
         };
-        let lacks_any = report.is_some_and(|report| lacks(latest) || lacks(report.before))
-            && !Flaw::SegmentsHideLives.active(flaw);
+        let lacks_any = report.is_some_and(|report| lacks(latest) || lacks(report.before));
+        let lacks_any = planted!(lacks_any, flaw, SegmentsHideLives => false);
         let lacks_trusted = match report {
             Some(report) => {
                 lacks(report.trusted_before) || report.is_latest_trusted && lacks(latest)
             }
             None => lacks(latest),
-        } && !Flaw::TrustedLifeIgnored.active(flaw);
+        };
+        let lacks_trusted = planted!(lacks_trusted, flaw, TrustedLifeIgnored => false);
         let is_news = match self.missed {
             None => lacks_any,
             Some(Missed::Substitutes) => lacks_trusted,

@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use crate::config::{Bug, Flaw, planted};
+use crate::config::{Bug, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
@@ -86,7 +86,7 @@ impl Raft {
         if let Some(at) = self.campaign_at.as_mut().filter(|_| !self.barred) {
             *at = context.now.plus(Span(turn * (rank + 1)));
         }
-        if Flaw::CrashEndsLease.active(context.flaw) {
+        if planted!(CrashEndsLease, context.flaw) {
             self.foreign_at = Instant(0);
         }
     }
@@ -245,7 +245,7 @@ impl Raft {
 
     fn request_vote<J: Journal>(&self, to: NodeId, pre: bool, context: &mut Context<'_, J>) {
         let is_ordered = self.electing.transferred;
-        let is_ordered = is_ordered || Flaw::EveryVoteClaimsTransfer.active(context.flaw);
+        let is_ordered = planted!(is_ordered, context.flaw, EveryVoteClaimsTransfer => true);
         let request = RequestVote {
             partition: self.partition,
             // A pre-vote asks about the term in which this replica would stand.

@@ -4,7 +4,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::{Bug, EngineConfig, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message};
@@ -350,7 +350,7 @@ impl Raft {
             return false;
         }
         let has_company = context.sends.len(follower.node.0) > 0;
-        let has_company = has_company && !Flaw::ReplyLeavesWithoutNotice.active(context.flaw);
+        let has_company = planted!(has_company, context.flaw, ReplyLeavesWithoutNotice => false);
         let has_readers = context.now < follower.has_readers_until;
         let waits = !is_due && !has_company && !has_readers;
         if !waits {

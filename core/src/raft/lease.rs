@@ -69,7 +69,7 @@ impl Raft {
     pub(super) fn end_of_earlier_leases<J>(&self, context: &Context<'_, J>) -> Instant {
         // A leader suspends its lease before it sends `TimeoutNow`, until that lease has run out.
         let is_suspended = self.electing.transferred;
-        let is_suspended = is_suspended && !Flaw::TransferAwaitsLease.active(context.flaw);
+        let is_suspended = planted!(is_suspended, context.flaw, TransferAwaitsLease => false);
         let are_over = self.config().is_alone() || is_suspended;
         let are_over = planted!(are_over, context.config.bug, NoCommitWait => true);
         if are_over {
@@ -92,7 +92,7 @@ impl Raft {
     pub(crate) fn logged_lease(&self, flaw: Flaw) -> Span {
         let newest = self.config().lease;
         let is_committed = self.configs.last() <= self.commit;
-        let is_committed = is_committed || Flaw::LongerLeaseUncommitted.active(flaw);
+        let is_committed = planted!(is_committed, flaw, LongerLeaseUncommitted => true);
         if is_committed {
             return newest;
         }

@@ -42,7 +42,6 @@
 //!
 //! The code has deliberate bugs, which only tests switch on to prove that they would find them.
 //! Read the macro `planted!` with `(x, bug, Name => y)` as `x`, and with `(Name, bug)` as false.
-//! Any `Flaw::Name.active(flaw)` is false too.
 //!
 //! [reads]: crate::replica::read::reads
 

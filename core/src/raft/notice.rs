@@ -13,7 +13,7 @@
 //! that an unapplied entry may write on to the leader, whose reply brings the notice. Only a
 //! client that watches changes at a follower gets them later.
 
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::ids::NodeId;
 use crate::raft::Raft;
 use crate::time::{Instant, Span};
@@ -41,7 +41,7 @@ impl Notices {
     #[inline]
     pub(super) fn plan(&mut self, are_owed: bool, now: Instant, flaw: Flaw) {
         assert!(!(are_owed && self.are_due(now)), "notices leave when they are due");
-        if !are_owed || Flaw::NoticeHasNoTimer.active(flaw) {
+        if planted!(!are_owed, flaw, NoticeHasNoTimer => true) {
             self.due = None;
         } else if self.due.is_none() {
             self.due = Some(Instant(now.plus(PERIOD).0.next_multiple_of(PERIOD.0)));

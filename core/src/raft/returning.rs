@@ -25,7 +25,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{EngineConfig, Flaw, Fsync};
+use crate::config::{EngineConfig, Flaw, Fsync, planted};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AskRepairs, EntryId, Message, Repairs};
 use crate::quorum::Config;
@@ -77,9 +77,8 @@ impl Returning {
             let covers_log = other.last.term == reply.last.term && other.last >= reply.last;
             covers_log && other.none_after.is_some_and(|it| it <= own)
         };
-        reply.last <= own
-            || self.replies.iter().any(clears_term)
-            || Flaw::NewerLogClearsReturn.active(flaw)
+        let is_cleared = reply.last <= own || self.replies.iter().any(clears_term);
+        planted!(is_cleared, flaw, NewerLogClearsReturn => true)
     }
 }
 
@@ -209,7 +208,8 @@ impl Raft {
         }
         // The asking life is about to make promises. If it went unheard, a copy of its disk could
         // resume in the same way.
-        if peer.life != question.life && !Flaw::UnheardLifeResumes.active(context.flaw) {
+        let is_other_life = peer.life != question.life;
+        if planted!(is_other_life, context.flaw, UnheardLifeResumes => false) {
             return;
         }
         let last = self.log.last_id();
@@ -217,8 +217,7 @@ impl Raft {
             leader.term == last.term && (leader.node == self.me || leader.node == from)
         };
         let none_after = self.last_leader.filter(knows_repairs).map(|leader| {
-            let repair =
-                leader.last_repair.filter(|_| !Flaw::RepairsUnreported.active(context.flaw));
+            let repair = planted!(leader.last_repair, context.flaw, RepairsUnreported => None);
             self.bound_in_last_term(repair.unwrap_or_default().max(self.configs.last_change()))
         });
         let reply = Repairs { question, term: self.term, commit: self.commit, last, none_after };

@@ -3,7 +3,7 @@
 //! **Invariant: a replica stands back only for a majority of faster voters, and gives up no
 //! election that slow disks explain.** Raft is safe whenever these steps happen.
 
-use crate::config::{Bug, Flaw};
+use crate::config::{Bug, planted};
 use crate::ids::{Index, NodeId, Term};
 use crate::raft::{Context, Raft, Role};
 use crate::time::{Instant, Span};
@@ -47,7 +47,7 @@ impl Raft {
 
     /// Whether the disk here is stalled, and a majority could work much faster without it.
     pub(crate) fn is_outpaced<J>(&self, context: &Context<'_, J>) -> bool {
-        if Flaw::SlowLeaderResigns.active(context.flaw) {
+        if planted!(SlowLeaderResigns, context.flaw) {
             return context.peers.stalled;
         }
         let disks = context.peers.disks(self.me, context.now);
@@ -55,13 +55,13 @@ impl Raft {
         let is_intact = |node| self.follower(node).is_none_or(|follower| !follower.damaged);
         let is_faster = |node| disks.outpaces(node, self.me) && is_intact(node);
         let is_outpaced = self.config().quorum(Bug::None, is_faster);
-        is_outpaced && !Flaw::HungLeaderStays.active(context.flaw)
+        planted!(is_outpaced, context.flaw, HungLeaderStays => false)
     }
 
     /// Whether the vote of this replica is on its way to the disk. No other node knows it yet.
     pub(super) fn is_saving_vote<J>(&self, context: &Context<'_, J>) -> bool {
         let is_saving = self.vote.is_some() && !self.hard_state_is_durable();
-        is_saving && !Flaw::ElectionIgnoresDisks.active(context.flaw)
+        planted!(is_saving, context.flaw, ElectionIgnoresDisks => false)
     }
 
     /// Whether other votes may still be on their way to the disks, in the election in which this
@@ -93,7 +93,7 @@ impl Raft {
         let syncs = self.majority_sync_time(context).0.saturating_mul(syncs);
         let most = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
         let is_recent = context.now.since(voted_at) < most;
-        is_recent && !Flaw::ElectionIgnoresDisks.active(context.flaw)
+        planted!(is_recent, context.flaw, ElectionIgnoresDisks => false)
     }
 
     /// How long the fastest majority needs for a sync. A minority that hangs does not count.

@@ -5,7 +5,7 @@
 //!
 //! **Invariant: the base calls no part.**
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::entry;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -119,7 +119,7 @@ impl Base {
     pub(super) fn owes_parts(&self, context: &Context<'_>) -> bool {
         let will_be_cut = || self.batch.bytes() > context.config.limits.entry_bytes;
         let owes_parts = self.is_proposing() || will_be_cut();
-        owes_parts && !Flaw::TransferAmidLargeWrite.active(context.flaw)
+        planted!(owes_parts, context.flaw, TransferAmidLargeWrite => false)
     }
 
     /// The entry of the last write that this leader has taken.

@@ -29,7 +29,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Reader;
 use crate::command;
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::entry;
 use crate::ids::{Index, NodeId, PartitionId};
@@ -102,7 +102,7 @@ impl Base {
         context: &Context<'_>,
     ) {
         let age = append.age;
-        let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { age };
+        let age = planted!(age, context.flaw, IdleTimeLost => Span(0));
         let stamp = self.last_stamp();
         let end = self.raft.log.last();
         let has_committed_entries = append.commit <= end;
@@ -139,7 +139,7 @@ impl Base {
         let has_applied_all = self.raft.leads() && self.applied == self.raft.log.last();
         // A piece of a transaction may bring deadlines that count from the time of its locks.
         let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
-        let is_free = is_free && !Flaw::FreeLogStaysBehind.active(context.flaw);
+        let is_free = planted!(is_free, context.flaw, FreeLogStaysBehind => false);
         has_applied_all && is_free && !self.keeps_pace(context)
     }
 
@@ -358,7 +358,7 @@ fn corrected_offset_ms(base: &Base, noted: Option<Offset>, context: &Context<'_>
     // The offset of an earlier leader says nothing about the wall clock of this node.
     let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
     let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
-    let is_wrong = is_wrong && !Flaw::OffsetNeverNoted.active(context.flaw);
+    let is_wrong = planted!(is_wrong, context.flaw, OffsetNeverNoted => false);
     // A small offset is logged as none, which the next leader need not replace.
     let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
     (is_foreign || is_wrong).then_some(millis)

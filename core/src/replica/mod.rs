@@ -41,7 +41,7 @@ mod write;
 use alloc::collections::{BTreeMap, VecDeque};
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::{Context, Origin, Receiver, Request};
 use crate::entry;
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
@@ -209,7 +209,7 @@ impl Replica {
         if !self.base.raft.config().voters.contains(&context.config.node) {
             return true;
         }
-        let is_planted = Flaw::ReadPassesReceivedWrite.active(context.flaw)
+        let is_planted = planted!(ReadPassesReceivedWrite, context.flaw)
             || planted!(ScriptSeenHalfDone, context.config.bug);
         if is_planted {
             return false;

@@ -11,7 +11,7 @@ use crate::command::{
     Audience, ByChannel, ChannelKind, Scope, Subscribers, begin_message, encode_message,
     is_of_events,
 };
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::extra::{ExtraOutputs, PubSubScope};
 use crate::ids::{ClientId, EngineId, Life, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
@@ -289,8 +289,7 @@ impl Listeners {
     /// The number of the last change. It rises across restarts, so that a leader cannot take a late
     /// list of an earlier life for one that includes a change of this life.
     pub(crate) fn number(&self, life: Life, flaw: Flaw) -> u64 {
-        let first =
-            if Flaw::SubscribersCountedPerLife.active(flaw) { 0 } else { life.number() << 32 };
+        let first = planted!(life.number() << 32, flaw, SubscribersCountedPerLife => 0);
         first.saturating_add(self.changes)
     }
 }

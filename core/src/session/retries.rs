@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 
 use crate::command::spec::flag;
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::event::Event;
 use crate::ids::ClientId;
 use crate::message::Ticket;
@@ -164,7 +164,7 @@ impl Sessions {
     fn send_refusals_to(&mut self, id: ClientId, flaw: Flaw, out: &mut Outputs) {
         let now = self.tally.now();
         let Some(client) = self.client_mut(id) else { return };
-        let is_harmful = client.must_not_retry() && !Flaw::PipelineRetried.active(flaw);
+        let is_harmful = planted!(client.must_not_retry(), flaw, PipelineRetried => false);
         while let Some(slot) = client.slots.front_mut().filter(|slot| slot.begun < now)
             && let State::Refused(error) = &slot.state
         {

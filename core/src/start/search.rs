@@ -12,7 +12,7 @@ use super::config::{Founding, StartConfig};
 use super::greeting::{Directory, Greeting, Identity, Statement};
 use super::question::{Answer, Form, Heard, Question, Target, lead_nowhere};
 use super::reasons::{Refusal, Wait};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::ids::NodeId;
 use crate::time::{Instant, Span};
 
@@ -92,7 +92,7 @@ impl Search {
     /// A search that begins now.
     pub fn new(config: StartConfig, given: Given, now: Instant) -> Self {
         let founds_alone = config.founding == Founding::Auto;
-        let founds_alone = founds_alone || Flaw::FoundsWithoutOrder.active(config.flaw);
+        let founds_alone = planted!(founds_alone, config.flaw, FoundsWithoutOrder => true);
         Self {
             config,
             given,
@@ -257,7 +257,7 @@ impl Search {
     }
 
     fn note_pasts(&mut self, peers: &[&Answer], heard: &[Heard<'_>]) {
-        if Flaw::PastForgotten.active(self.config.flaw) {
+        if planted!(PastForgotten, self.config.flaw) {
             self.pasts.clear();
         }
         for answer in peers {
@@ -326,7 +326,7 @@ impl Search {
         };
         let silent: Vec<_> =
             peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect();
-        if silent.is_empty() || Flaw::SilentPeerCountsAsEmpty.active(self.config.flaw) {
+        if planted!(silent.is_empty(), self.config.flaw, SilentPeerCountsAsEmpty => true) {
             Ok(*self.permitted_at.insert(now))
         } else {
             Err(Wait::Silent(silent))

@@ -75,7 +75,7 @@ impl Prober {
     /// or members that keep changing would prolong the round for ever.
     pub(crate) fn add(&mut self, node: NodeId, flaw: Flaw) {
         let has_had_turn = self.visited.contains(&node);
-        let has_had_turn = has_had_turn && !Flaw::ChangesProlongRound.active(flaw);
+        let has_had_turn = planted!(has_had_turn, flaw, ChangesProlongRound => false);
         if !has_had_turn && !self.round.contains(&node) {
             let at = self.chance.up_to(self.round.len() as u64);
             self.round.insert(at as usize, node);
@@ -195,7 +195,7 @@ impl Swim {
         let sequence = self.prober.next_sequence();
         self.prober.next_at = Some(self.now.plus(period));
         // The timeout only begins the indirect probes. An ack counts until the end of the period.
-        let lasts = if Flaw::SuspectsAtTimeout.active(self.flaw) { timeout } else { period };
+        let lasts = planted!(period, self.flaw, SuspectsAtTimeout => timeout);
         self.prober.probe = Some(Probe {
             target,
             incarnation,

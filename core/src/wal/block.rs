@@ -9,7 +9,7 @@ use super::reads::Spot;
 use super::record::{Position, Record, take_at};
 use super::snapshot::{FRAME_HEAD, chunk_at};
 use super::{StoredSnapshot, Wal};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::FileId;
 
@@ -91,7 +91,7 @@ impl<'b> Block<'b> {
         for number in first..snapshot.file.chunks {
             let rest = &self.bytes[used..];
             let chunk = chunk_at(snapshot.partition, &snapshot.file, number, rest);
-            let unchecked = || unchecked_chunk(rest).filter(|_| Flaw::ReadNotVerified.active(flaw));
+            let unchecked = || planted!(None, flaw, ReadNotVerified => unchecked_chunk(rest));
             let Some(chunk) = chunk.or_else(unchecked) else { break };
             used += FRAME_HEAD + chunk.len();
             chunks.push(chunk);
@@ -147,7 +147,8 @@ impl Wal {
             // An earlier record with this index was replaced.
             let at = Position { segment, offset: found.from };
             let is_valid = at >= run.at && found.term == run.term;
-            if found.index != cursor.next || !(is_valid || Flaw::ReplacedEntrySent.active(flaw)) {
+            let is_valid = planted!(is_valid, flaw, ReplacedEntrySent => true);
+            if found.index != cursor.next || !is_valid {
                 continue;
             }
             taken.push((found.term, found.bytes));

@@ -6,7 +6,7 @@
 
 use core::ops::Range;
 
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::outputs::FileId;
 
 /// Only syncs of at most this many bytes gain more than it costs to write their place twice.
@@ -55,7 +55,7 @@ impl Padding {
         }
         // A short segment gets short steps, since a restart leaves its zeros unused.
         let to = (end + (end / 4).min(LARGEST_STEP)).next_multiple_of(BLOCK).min(self.limit);
-        let resumes = Flaw::ZerosOverRecords.active(self.flaw) && self.padded > 0;
+        let resumes = planted!(ZerosOverRecords, self.flaw) && self.padded > 0;
         let from = if resumes { self.padded } else { end };
         self.padded = to;
         Some(from..to)

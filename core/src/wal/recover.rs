@@ -384,7 +384,7 @@ impl WalRecovery {
         if let Some(end) = self.known_end().filter(|end| end.segment == number) {
             scanned.was_synced_until(end.offset);
         }
-        if Flaw::ZerosEndTheLog.active(self.flaw) {
+        if planted!(ZerosEndTheLog, self.flaw) {
             scanned.end_at_zeros(&file.bytes);
         }
         if let Some(end) = planted!(file.unreadable, self.bug, UnreadableIsTorn => None) {
@@ -455,7 +455,7 @@ impl WalRecovery {
     fn known_end(&self) -> Option<SyncedEnd> {
         // That planted bug shows only without a synced end, which a driver may lack.
         let end = planted!(self.synced_end, self.bug, UnreadableIsTorn => None);
-        end.filter(|_| !Flaw::LostEndIsTorn.active(self.flaw))
+        planted!(end, self.flaw, LostEndIsTorn => None)
     }
 
     /// Whether the chain of checksums is checked.

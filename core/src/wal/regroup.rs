@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use super::partition::PartitionLog;
 use super::record::SnapshotFile;
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
-use crate::config::{Bug, EngineConfig, Flaw};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::event::Event;
 use crate::extra::SyncedEnd;
 use crate::ids::{EngineId, Index, Life, PartitionId, Term};
@@ -134,7 +134,7 @@ impl Regrouping {
                 let new = self.logs.of(id);
                 self.moves.extend(log.logged.map(|it| (it.file_id(id), from, new.identity.engine)));
                 take_over(log, new.partition(id));
-                if Flaw::NewEnginesForgetVotes.active(self.flaw) {
+                if planted!(NewEnginesForgetVotes, self.flaw) {
                     new.partition(id).hard_state.1 = None;
                 }
             } else if let Some(file) = log.logged

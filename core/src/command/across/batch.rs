@@ -13,7 +13,7 @@ use crate::command::across::excerpt::{Excerpt, Excerpts};
 use crate::command::across::execution::{Execution, Host, Setback};
 use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
-use crate::config::{EngineConfig, Flaw};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::ids::PartitionId;
 use crate::ring::{Level, Ring};
 use crate::rope::Bytes;
@@ -189,7 +189,7 @@ impl Batch {
 
     /// Notes the age of its first locks, which decides whether a script may add further ones.
     pub(crate) fn note_age(&mut self, age: Span) {
-        let is_planted = Flaw::TimePassesInScript.active(self.rounds.terms.flaw);
+        let is_planted = planted!(TimePassesInScript, self.rounds.terms.flaw);
         self.rounds.has_old_locks = age > Span::millis(SAME_TIME_MS) && !is_planted;
     }
 
@@ -242,7 +242,7 @@ impl Batch {
         for transaction in transactions.iter_mut().filter(|it| it.is_open()) {
             // One that may use any key runs alone.
             let is_alone = is_whole && (transaction.has_script || !transaction.reached.is_empty());
-            let is_planted = Flaw::TransactionsInterleave.active(flaw);
+            let is_planted = planted!(TransactionsInterleave, flaw);
             if is_too_large(rounds, heaps) || is_alone && is_open && !is_planted {
                 break;
             }

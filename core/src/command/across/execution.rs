@@ -22,7 +22,7 @@ use crate::command::scripts::{
     Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, Yield,
 };
 use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -243,7 +243,7 @@ impl Execution {
             return Ok(());
         }
         let Terms { partitioning, flaw, .. } = rounds.terms;
-        let is_ordered = self.has_write && !Flaw::CommandsPassEachOther.active(flaw);
+        let is_ordered = planted!(self.has_write, flaw, CommandsPassEachOther => false);
         // The locks of the open commands so far. `None` stands for all keys.
         let mut busy = Some(BTreeSet::new());
         let mut earlier = core::mem::take(&mut self.attempt.open).into_iter();

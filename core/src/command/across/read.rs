@@ -22,7 +22,7 @@ use crate::command::run::{Done, Run, Stop, View};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::{MALFORMED, Transaction};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::resp::{Args, Proto, Reply, Value, decode};
 use crate::ring::{Level, Ring};
@@ -130,7 +130,7 @@ impl ReadAcross {
     pub(crate) fn take(&mut self, mut replies: &[u8], ago: Span) -> Pass {
         let flaw = self.rounds.terms.flaw;
         let mut is_validated = true;
-        let compared = if Flaw::MissingKeyNotValidated.active(flaw) { 16 } else { 32 };
+        let compared = planted!(32, flaw, MissingKeyNotValidated => 16);
         for (id, (_, first)) in &mut self.sites {
             let Ok(Some((Value::Bulk(bytes), length))) = decode(replies) else {
                 return Pass::Unfit;
@@ -147,7 +147,7 @@ impl ReadAcross {
             replies = &replies[length..];
         }
         self.rounds.lock_gap = Some(ago);
-        self.advance(is_validated || Flaw::ReadNotValidated.active(flaw))
+        self.advance(planted!(is_validated, flaw, ReadNotValidated => true))
     }
 
     fn advance(&mut self, is_validated: bool) -> Pass {

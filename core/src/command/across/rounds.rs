@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32};
 use crate::command::across::call::{Action, Call};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
@@ -208,7 +208,7 @@ impl Rounds {
 
     /// The rest of the round goes to leaders. They first get the writes that they have missed.
     pub(super) fn address_leaders(&mut self) {
-        let is_planted = Flaw::DraftMissesWrites.active(self.terms.flaw);
+        let is_planted = planted!(DraftMissesWrites, self.terms.flaw);
         for site in self.sites.values_mut().filter(|site| site.is_awaited()) {
             let mut missed = site.earlier_writes(site.sent);
             if !missed.is_empty() && !is_planted {

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::command::bitmaps::draft::Draft;
+use crate::command::bitmaps::overlay::Overlay;
 use crate::command::bitmaps::{OFFSET, offset, read_bits};
 use crate::command::numbers::{integer, parse_integer};
 use crate::command::run::{Apply, Done, View};
@@ -113,8 +113,8 @@ impl Action {
     }
 
     /// Returns the answer: the old number, or the sum. `None` after an overflow that fails.
-    fn run(self, field: Field, draft: &mut Draft<'_>) -> Option<i64> {
-        let old = field.number(draft.read(field.bits()));
+    fn run(self, field: Field, overlay: &mut Overlay<'_>) -> Option<i64> {
+        let old = field.number(overlay.read(field.bits()));
         let new = match self {
             Self::Get => return Some(old),
             Self::Set(new, overflow) if field.is_signed => field.fit(new.into(), overflow),
@@ -122,7 +122,7 @@ impl Action {
             Self::Set(new, overflow) => field.fit(new.cast_unsigned().into(), overflow),
             Self::Add(more, overflow) => field.fit(i128::from(old) + i128::from(more), overflow),
         }?;
-        draft.write(field.bits(), new.cast_unsigned());
+        overlay.write(field.bits(), new.cast_unsigned());
         Some(if matches!(self, Self::Set(..)) { old } else { new })
     }
 }
@@ -173,10 +173,10 @@ pub(super) fn bitfield<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<
     let written = all.iter().filter(|(_, action)| action.writes());
     let bits = written.map(|(field, _)| field.bits().end).max().unwrap_or(0);
     let mut keys = apply.keys()?;
-    let mut draft = Draft::begin(&keys, args.at(1), bits)?;
+    let mut overlay = Overlay::begin(&keys, args.at(1), bits)?;
     let answers: Vec<_> =
-        all.iter().map(|(field, action)| action.run(*field, &mut draft)).collect();
-    draft.finish(&keys)?.store(&mut keys, args.at(1));
+        all.iter().map(|(field, action)| action.run(*field, &mut overlay)).collect();
+    overlay.finish(&keys)?.store(&mut keys, args.at(1));
     reply.array(answers.len());
     for answer in answers {
         match answer {

@@ -2,12 +2,12 @@
 //! byte, and all bits beyond the end are 0.
 
 mod combine;
-mod draft;
 mod fields;
+mod overlay;
 
 use core::ops::Range;
 
-use crate::command::bitmaps::draft::Draft;
+use crate::command::bitmaps::overlay::Overlay;
 use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, parse_integer};
@@ -146,10 +146,10 @@ fn setbit<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
         _ => return Err("ERR bit is not an integer or out of range".into()),
     };
     let mut keys = apply.keys()?;
-    let mut draft = Draft::begin(&keys, args.at(1), at + 1)?;
-    let old = draft.read(at..at + 1);
-    draft.write(at..at + 1, bit);
-    draft.finish(&keys)?.store(&mut keys, args.at(1));
+    let mut overlay = Overlay::begin(&keys, args.at(1), at + 1)?;
+    let old = overlay.read(at..at + 1);
+    overlay.write(at..at + 1, bit);
+    overlay.finish(&keys)?.store(&mut keys, args.at(1));
     reply.count(old);
     Ok(())
 }

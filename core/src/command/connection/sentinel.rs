@@ -157,7 +157,7 @@ impl<'a> Monitored<'a> {
             ("num-other-sentinels", (nodes - 1).to_string()),
             ("quorum", (nodes / 2 + 1).to_string()),
         ];
-        put_node(self.name, self.master, ("master", is_up), &further, reply);
+        put_node(self.name, self.master, "master", is_up, &further, reply);
     }
 
     fn all_but(&self, node: NodeId) -> impl Iterator<Item = &NodeFacts> + Clone {
@@ -219,7 +219,7 @@ fn replicas(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>)
             ("master-port", cluster.master.clients.to_string()),
         ];
         let name = format!("{}:{}", address.host, address.clients);
-        put_node(&name, address, ("slave", *alive), &further, reply);
+        put_node(&name, address, "slave", *alive, &further, reply);
     }
 }
 
@@ -233,14 +233,15 @@ fn sentinels(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>
         let port = port.filter(|_| caller.is_at_sentinel_port());
         let clients = port.map_or(address.clients, |(_, port)| *port);
         let address = NodeAddress { clients, ..address.clone() };
-        put_node(&id_of(address.node), &address, ("sentinel", *alive), &[], reply);
+        put_node(&id_of(address.node), &address, "sentinel", *alive, &[], reply);
     }
 }
 
 fn put_node(
     name: &str,
     address: &NodeAddress,
-    (role, is_up): (&str, bool),
+    role: &str,
+    is_up: bool,
     further: &[(&str, String)],
     reply: &mut Reply<'_>,
 ) {

@@ -156,7 +156,7 @@ impl Script {
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
         caller.log.access_secret = interpreter.calls.access_secret;
-        caller.ignores_locks = Flaw::ScriptPassesLock.active(interpreter.flaw);
+        caller.ignores_locks = planted!(ScriptPassesLock, interpreter.flaw);
         let loading = (is_function && callback.is_none()).then_some(loading);
         let flaw = interpreter.flaw;
         Ok(Self {
@@ -251,7 +251,7 @@ impl Script {
             },
             Stop::Failed(failure) => {
                 self.put_error(&text_of_error(&self.run, failure.value), failure.position, reply);
-                let is_undone = Flaw::FailedScriptUndone.active(self.flaw);
+                let is_undone = planted!(FailedScriptUndone, self.flaw);
                 return Some(if is_undone { Progress::Aborted } else { Progress::Ended });
             }
             Stop::Exceeded(Limit::Steps) => Halt::Steps,
@@ -330,7 +330,7 @@ impl Script {
             Halt::Stray(error) => {
                 let text = format!("{error}; nothing was changed");
                 self.put_error(text.as_bytes(), self.run.position(), reply);
-                let is_kept = Flaw::StrayScriptKept.active(self.flaw);
+                let is_kept = planted!(StrayScriptKept, self.flaw);
                 return if is_kept { Progress::Ended } else { Progress::Aborted };
             }
             Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),

@@ -28,7 +28,7 @@ use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::twin::Originals;
 use crate::command::scripts::{STEPS_AN_ITEM, has_script, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::resp::{ArgsBuffer, Bound, Bounded, Reply};
 use crate::ring::Level;
 use crate::store::{Rollback, Store};
@@ -311,7 +311,7 @@ fn rollback_of(script: &Queued<'_>) -> Rollback {
 impl Turn<'_> {
     /// A command of a transaction is about to run. A later script may hand all of it back.
     fn save_keys_of(&mut self, Queued { spec, keyspace, args }: &Queued<'_>) {
-        let is_forgotten = Flaw::HandedBackTransactionKept.active(self.interpreter.flaw);
+        let is_forgotten = planted!(HandedBackTransactionKept, self.interpreter.flaw);
         if self.guard.is_some() && matches!(spec.run, Run::Write(_)) && !is_forgotten {
             keys_of(spec, args, *keyspace).for_each(|key| _ = self.store.save(key));
         }
@@ -320,8 +320,7 @@ impl Turn<'_> {
     /// Undoes the operation, and stops the later commands of its connection.
     fn hand_back(&mut self, rollback: Rollback) {
         self.store.withdraw_journal(rollback);
-        if let Some(guard) = self.guard.filter(|_| !Flaw::GuardHolds.active(self.interpreter.flaw))
-        {
+        if let Some(guard) = planted!(self.guard, self.interpreter.flaw, GuardHolds => None) {
             guard.breach(self.store, self.applying.version);
         }
     }

@@ -200,8 +200,8 @@ impl Replica {
         let mut rebuilt = view::View::new(&self.config);
         rebuilt.rebuild(shelf);
         assert_eq!(keys_in(&view.store, 0), keys_in(&rebuilt.store, 0));
-        let mut tally = draft::Tally::default();
-        inspect::each_record(shelf, |_, it| tally.add(draft::Tally::of(it, shelf.secret())));
+        let mut tally = working_copy::Tally::default();
+        inspect::each_record(shelf, |_, it| tally.add(working_copy::Tally::of(it, shelf.secret())));
         assert_eq!(tally, shelf.tally());
         assert_eq!(tally.sum, shelf.sums_from(0).map(|it| it.1).fold(0, u64::wrapping_add));
     }

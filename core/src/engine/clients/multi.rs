@@ -19,7 +19,7 @@ use crate::command::{
     self, Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
     home_of_swap, may_cross, may_join,
 };
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of};
 use crate::engine::clients::parked::across;
@@ -147,9 +147,8 @@ impl Clients {
             return context.reply(ticket, proto, |reply| reply.error(ABORTED_BY_RIGHTS));
         }
         let watches_across = transaction.is_across && transaction.collected.watched() > 0;
-        if transaction.outdated
-            || Flaw::WatchAcrossAlwaysFails.active(context.flaw) && watches_across
-        {
+        let is_planted = planted!(WatchAcrossAlwaysFails, context.flaw) && watches_across;
+        if transaction.outdated || is_planted {
             return context.reply(ticket, proto, put_nothing);
         }
         if transaction.spread {

@@ -3,7 +3,7 @@
 
 use core::hint::cold_path;
 
-use crate::config::{Flaw, Fsync, Timing};
+use crate::config::{Fsync, Timing, planted};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
@@ -160,6 +160,7 @@ impl Heartbeats {
         }
         let peers = &*context.peers;
         let peer = peers.peer(node).expect("it was just looked at");
+        let knows_syncs = context.ring.level() >= Level::RELEASE_0_3;
         let heartbeat = Heartbeat {
             life: context.life,
             knows: peer.life,
@@ -171,8 +172,7 @@ impl Heartbeats {
             needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
             skips_syncs: context.config.fsync != Fsync::Always
-                && (context.ring.level() >= Level::RELEASE_0_3
-                    || Flaw::MessageAboveLevel.active(context.flaw)),
+                && planted!(knows_syncs, context.flaw, MessageAboveLevel => true),
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
             wall: self.wall,
@@ -282,8 +282,8 @@ impl Heartbeats {
         if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
             peer.changed_at = now;
         }
-        let lost = peer.note_published(heartbeat.life, heartbeat.published)
-            || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
+        let lost = peer.note_published(heartbeat.life, heartbeat.published);
+        let lost = planted!(lost, context.flaw, RestartClosesSubscribers => lost || restarted);
         peer.lives.note(known, heartbeat.life, heartbeat.lives);
         peer.life = heartbeat.life;
         let newly_stalled = heartbeat.stalled && !peer.stalled;
@@ -337,9 +337,8 @@ impl Heartbeats {
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
         let own = Now { mono: now, wall: self.wall };
         let timing = &context.config.timing;
-        if context.peers.believes(from, heartbeat.wall, own, timing)
-            || Flaw::LateHeartbeatSetsClock.active(context.flaw)
-        {
+        let is_believed = context.peers.believes(from, heartbeat.wall, own, timing);
+        if planted!(is_believed, context.flaw, LateHeartbeatSetsClock => true) {
             context.peers.clock(from, heartbeat.wall, now);
         }
     }

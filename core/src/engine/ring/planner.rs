@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, stored_ring};
-use crate::config::{Bug, Flaw, planted};
+use crate::config::{Bug, planted};
 use crate::context::{Context, Done, Origin, Request};
 use crate::engine::partitions::Partitions;
 use crate::engine::ring::closing::ClosingTally;
@@ -178,8 +178,8 @@ impl Planner {
                 context.need(node);
             }
         }
-        let mut absent = silent_for(context.config.timing.patience, &silent, context);
-        absent.retain(|_| !Flaw::MoveAwaitsDeadReceiver.active(context.flaw));
+        let absent = silent_for(context.config.timing.patience, &silent, context);
+        let absent = planted!(absent, context.flaw, MoveAwaitsDeadReceiver => Vec::new());
         let inputs = Some((ring.epoch(), silent.clone(), absent.clone(), space.clone()));
         let wishes = core::mem::take(&mut self.wishes);
         if (self.planned != inputs || !wishes.is_empty()) && ring.pause().is_none() {
@@ -221,7 +221,7 @@ fn found(first: &Ring, level: Level, partitions: &Partitions) -> Ring {
 /// before it has any keys. A driver that announces no levels gets the first.
 fn founding_level(context: &Context<'_>) -> Option<Level> {
     context.ring.nodes().try_fold(Level::SPOKEN, |lowest, node| match context.level_of(node) {
-        _ if Flaw::FoundedAboveAFounder.active(context.flaw) => Some(lowest),
+        _ if planted!(FoundedAboveAFounder, context.flaw) => Some(lowest),
         Some(level) => Some(lowest.min(level)),
         None if context.peers.level(context.config.node).is_none() => Some(Level::FIRST),
         None => (!context.peers.alive(node)).then_some(lowest),

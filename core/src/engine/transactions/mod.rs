@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use crate::command::{
     Batch, Execution, Host, Micros, Next, Piece, Publication, Step, UNAVAILABLE, steps_of_turn,
 };
-use crate::config::{Flaw, Size};
+use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{BatchId, PartitionId, Term};
@@ -206,7 +206,7 @@ impl Coordinator {
                 self.begin(partitions, context);
             }
             self.drop_pieces(leader(partitions), context);
-        } else if Flaw::AbortPresumedEarly.active(context.flaw) {
+        } else if planted!(AbortPresumedEarly, context.flaw) {
             self.announce(partitions, context);
         }
         self.run(partitions, context).or(self.pace.wake(context.now.mono))
@@ -216,7 +216,7 @@ impl Coordinator {
     fn announce(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let running = self.running.as_ref().map(|attempt| attempt.id);
-        let running = running.filter(|_| !Flaw::RunningBatchAborted.active(context.flaw));
+        let running = planted!(running, context.flaw, RunningBatchAborted => None);
         self.sent.retain(|_, (_, until)| now < *until);
         for (id, batch) in core::mem::take(&mut leader(partitions).submissions.locked) {
             assert!(batch <= self.last, "a later leader may have decided a later batch");

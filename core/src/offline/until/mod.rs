@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use super::choice::is_majority;
 use super::{Choice, Content, Keys, Verdict, pieces};
 use crate::command::stored_ring;
-use crate::config::{EngineConfig, Flaw};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::placement::KeyspaceSet;
@@ -285,14 +285,14 @@ impl History {
         let flushes = all.filter_map(|(cut, _)| self.limit_before_flush(&cut));
         let flushes = flushes.chain(cuts.iter().filter_map(|cut| self.unfinished_flush(cut))).min();
         let limit = cuts.iter().filter_map(|cut| self.batches(cut).limit()).chain(flushes).min();
-        let limit = limit.filter(|_| !Flaw::UntilSplitsTransactions.active(self.goal.flaw));
+        let limit = planted!(limit, self.goal.flaw, UntilSplitsTransactions => None);
         let Some(limit) = limit else { return Ok(cuts) };
         let earliest = Some(self.goal.until.shifted(UNCERTAIN_MS));
         for cut in &mut cuts {
             // The log of a replica that has just moved does not go back far.
             let agrees = |it: &Cut| {
-                self.batches(it).limit().is_none_or(|own| own >= limit)
-                    && (it.log == cut.log || !Flaw::UntilUsesNewestLog.active(self.goal.flaw))
+                let agrees = self.batches(it).limit().is_none_or(|own| own >= limit);
+                planted!(agrees, self.goal.flaw, UntilUsesNewestLog => agrees && it.log == cut.log)
             };
             let moved =
                 self.cuts(cut.partition).filter(|(it, _)| agrees(it)).find_map(|(it, reaches)| {

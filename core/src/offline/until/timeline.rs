@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::batches::Batches;
 use super::operations::Operations;
 use crate::command::{self, Effect, Piece, Step};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::ids::{BatchId, Index};
 use crate::placement::KeyspaceSet;
 use crate::store::Store;
@@ -29,9 +29,9 @@ pub(super) struct Goal {
 impl Goal {
     /// Whether a piece flushes wanted keys in the last second, or later.
     fn avoids(self, piece: Piece<'_>) -> bool {
-        piece.time().is_some_and(|at| self.until.ahead_of(at) < UNCERTAIN_MS)
-            && Effect::of_piece(piece).flushes_any(self.keyspaces)
-            && !Flaw::UntilIncludesFlush.active(self.flaw)
+        let avoids = piece.time().is_some_and(|at| self.until.ahead_of(at) < UNCERTAIN_MS)
+            && Effect::of_piece(piece).flushes_any(self.keyspaces);
+        planted!(avoids, self.flaw, UntilIncludesFlush => false)
     }
 }
 

@@ -16,7 +16,7 @@ use super::Fetch;
 use super::flushes::{Flush, Search};
 use super::stretch::{self, Cursor, Stretch};
 use super::timeline::UNCERTAIN_MS;
-use crate::config::{EngineConfig, Flaw};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::ids::{Index, PartitionId, Term};
 use crate::offline::{Content, Keys};
 use crate::outputs::FileId;
@@ -171,7 +171,7 @@ impl FlushHistory {
         let generation = |id| {
             let mut all = self.rings.iter().chain([newest]).map(Ring::partitioning);
             let first = all.find(|it| it.has(id)).map(Partitioning::first);
-            first.filter(|_| !Flaw::UndoOrdersByTime.active(self.flaw))
+            planted!(first, self.flaw, UndoOrdersByTime => None)
         };
         let meant = self.logs.keys().filter_map(|id| Some((*id, *self.burst(*id).first()?)));
         let meant = match self.which {
@@ -213,7 +213,7 @@ impl FlushHistory {
             cursors.push(Cursor { stretch, at, end, state: (replay, is_sound, rescue.first) });
         }
         stretch::walk(source, &mut cursors, fetch, |(replay, is_sound, first), entry| {
-            let is_again = entry.index > first.index && Flaw::UndoForgetsBurst.active(self.flaw);
+            let is_again = planted!(UndoForgetsBurst, self.flaw) && entry.index > first.index;
             if entry.index == first.index || is_again {
                 replay.store_mut().begin_rescue();
             }

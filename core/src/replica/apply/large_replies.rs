@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::command::{self, Applying, Found, LongCommand, Originals, Queued};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
 use crate::effort;
@@ -67,7 +67,7 @@ impl Twin {
         context: &Context<'_>,
     ) {
         let may_wait = context.sessions.room.is_limited();
-        let may_wait = may_wait && !Flaw::WriteReplyNeverWaits.active(context.flaw);
+        let may_wait = planted!(may_wait, context.flaw, WriteReplyNeverWaits => false);
         if !may_wait {
             return;
         }
@@ -118,7 +118,7 @@ pub(super) fn originals_for(
 ) -> Option<Box<Originals>> {
     let room = &context.sessions.room;
     let may_wait = room.is_limited();
-    let may_wait = may_wait && !Flaw::WriteReplyNeverWaits.active(context.flaw);
+    let may_wait = planted!(may_wait, context.flaw, WriteReplyNeverWaits => false);
     (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
         .then(|| Originals::new(op, store).into())
 }

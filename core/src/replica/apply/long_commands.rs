@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, Detour, LongCall, LongCommand, LongPiece, LongResult, Reading};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, Done, Origin, Request, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::{PartitionId, Term};
@@ -97,7 +97,7 @@ impl LongCommands {
             Done::Call { partition, number, call: Some(call) }
         });
         let is_large = bytes > context.large_item();
-        let takes_turn = is_large && !Flaw::LargeCallsGoTogether.active(context.flaw);
+        let takes_turn = planted!(is_large, context.flaw, LargeCallsGoTogether => false);
         let Some(script) = script.filter(|_| takes_turn) else {
             return context.out.work.push(work);
         };

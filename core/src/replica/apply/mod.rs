@@ -19,7 +19,7 @@ use core::ops::Range;
 
 use crate::bytes::{BufferPool, Reader};
 use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::extra::AppliedFlush;
@@ -436,8 +436,8 @@ impl Replica {
     ) -> Applied {
         let NextOperation { bytes: op, applying, .. } = operation;
         // Some operations cannot tell their work beforehand, and none the size of its reply.
-        if applying.visited.get() > applying.steps && !Flaw::EntryOutlastsTurn.active(context.flaw)
-        {
+        let is_spent = applying.visited.get() > applying.steps;
+        if planted!(is_spent, context.flaw, EntryOutlastsTurn => false) {
             return Applied::Later;
         }
         let Applying { arguments, twin, .. } = &mut self.applying;

@@ -17,7 +17,7 @@ use crate::budget::permits::Purpose;
 use crate::command::{
     self, Applied, Effects, ITEMS_OF_CALLS, LongCall, Micros, ScriptRead, ScriptWrite,
 };
-use crate::config::{Flaw, Size, planted};
+use crate::config::{Size, planted};
 use crate::context::{Context, Origin, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -136,7 +136,7 @@ impl Replica {
         let state = (&mut self.base.store, &mut *context.interpreter);
         let buffer = &mut self.applying.arguments;
         let steps = context.config.limits.steps;
-        let steps = if Flaw::LongCallStays.active(context.flaw) { usize::MAX } else { steps };
+        let steps = planted!(steps, context.flaw, LongCallStays => usize::MAX);
         let when = (applying, self.base.applied_stamp);
         let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;

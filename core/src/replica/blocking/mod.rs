@@ -29,7 +29,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{self, Awaited, Spec, awaited_keys, awaited_kind};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question, Rank};
@@ -393,7 +393,7 @@ impl Blocked {
         let is_across = !names.iter().chain(&target).all(is_own);
         names.retain(is_own);
         let entries = Awaited::of(spec, &args);
-        if Flaw::OnlyFirstStreamAwaited.active(context.flaw) && entries.is_some() {
+        if planted!(OnlyFirstStreamAwaited, context.flaw) && entries.is_some() {
             names.truncate(1);
         }
         let since = Instant(context.now.mono.0.saturating_sub(waited.0));

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use super::flow::Flow;
 use super::source::Source;
 use super::{Leader, term_at};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, Term};
@@ -270,7 +270,8 @@ impl Copy {
 
     /// Sends the chunk with this number. Returns its length.
     fn send(&self, number: u32, raft: &Raft, context: &mut Context<'_>) -> usize {
-        if number == 0 && !self.is_repair && !Flaw::TermStartsNotSent.active(context.flaw) {
+        let begins_copy = number == 0 && !self.is_repair;
+        if planted!(begins_copy, context.flaw, TermStartsNotSent => false) {
             raft.send_term_starts(self.to.node, &mut context.raft());
         }
         // The follower checks the next append against this term (Raft, section 7).

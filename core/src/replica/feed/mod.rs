@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::budget::Holder;
-use crate::config::{EngineConfig, Flaw, planted};
+use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::extra::ExtraEvent;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -183,7 +183,7 @@ impl Feeds {
         context: &Context<'_>,
     ) {
         let Some(leading) = raft.leading() else { return };
-        if Flaw::NoFileKept.active(context.flaw) {
+        if planted!(NoFileKept, context.flaw) {
             return;
         }
         for follower in &leading.progress {
@@ -359,7 +359,7 @@ impl Feed {
         // fit into its share.
         if !self.is_present(context.peers) {
             let may_wait = copy.memory(store) as u64 <= part_of_share(leader.replicas, context);
-            let may_wait = may_wait && !Flaw::PauseRestartsCopy.active(context.flaw);
+            let may_wait = planted!(may_wait, context.flaw, PauseRestartsCopy => false);
             if !may_wait {
                 return false;
             }

@@ -48,7 +48,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{self, Spec};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Receiver, Request, Shortage, writes};
 use crate::entry::Forwarded;
@@ -100,7 +100,7 @@ pub(crate) fn dispatch(
 
     // Only the outbox gives numbers, so such a write passes through it even at the leader.
     let needs_number = write && moves_element(request.origin, request.spec);
-    let needs_number = needs_number && !Flaw::PopWithoutNumber.active(context.flaw);
+    let needs_number = planted!(needs_number, context.flaw, PopWithoutNumber => false);
     if needs_number {
         cold_path();
         outbox.push_unordered(request, context);

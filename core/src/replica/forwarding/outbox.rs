@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::{self, Spec};
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Probes, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
@@ -214,7 +214,7 @@ impl Outbox {
 
         // That node has refused the earlier commands of this attempt, and ignores the rest.
         let is_refused = term == Term(0) && self.place > 0 && self.queue.flying() == 0;
-        let is_refused = is_refused && !Flaw::RefusedAttemptGoesOn.active(context.flaw);
+        let is_refused = planted!(is_refused, context.flaw, RefusedAttemptGoesOn => false);
         if is_refused {
             self.begin_attempt();
         }

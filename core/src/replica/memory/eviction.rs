@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, put_u32};
 use crate::command::{self, CommandId};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
@@ -308,7 +308,7 @@ impl Eviction {
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
         let warms = command::counts_as_access(spec);
-        let warms = warms && !Flaw::ReadsLeaveKeysCold.active(context.flaw);
+        let warms = planted!(warms, context.flaw, ReadsLeaveKeysCold => false);
         if warms && !spec.is_plain {
             self.note_accesses(base, request, context);
         } else if warms && hits > 0 {

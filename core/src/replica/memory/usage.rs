@@ -4,7 +4,7 @@
 //! *overhead*: it comes and goes with restarts, leaders and reshardings, so no key should pay for
 //! it while the process has room.
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, eviction_choice};
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -58,14 +58,14 @@ impl Replica {
         let uncounted = Usage { data, largest: data, evictable, ..Usage::default() };
         let counted = Usage { memory: data, pending: unapplied + gained, ..uncounted };
         let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.base.id));
-        let is_copy = is_copy && !Flaw::EvictsForSecondCopy.active(context.flaw);
+        let is_copy = planted!(is_copy, context.flaw, EvictsForSecondCopy => false);
         let counts_in_full = self.catch_up.is_done || !serves;
-        let counts_in_full = counts_in_full || Flaw::EvictsForStaleKeys.active(context.flaw);
+        let counts_in_full = planted!(counts_in_full, context.flaw, EvictsForStaleKeys => true);
         if is_copy {
             (uncounted, beside + data + gained)
         } else if counts_in_full {
             (counted, beside)
-        } else if Flaw::EvictsForUnappliedEntries.active(context.flaw) {
+        } else if planted!(EvictsForUnappliedEntries, context.flaw) {
             (Usage { memory: data + unapplied, ..uncounted }, beside)
         } else if policy == Policy::NoEviction {
             // Its entries may delete keys, so writers wait instead of being refused.

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::command::{has_audience, has_script};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::Term;
 use crate::ring::Level;
@@ -34,8 +34,8 @@ impl LoggedAudience {
         };
         let is_due = !is_current
             && context.ring.level() >= Level::RELEASE_0_5
-            && has_script(write.spec, &write.args)
-            && !Flaw::AudienceNotLogged.active(context.flaw);
+            && has_script(write.spec, &write.args);
+        let is_due = planted!(is_due, context.flaw, AudienceNotLogged => false);
         is_due.then(|| {
             *self = Self { term, changes: audience.changes() };
             audience.since(known)

@@ -19,7 +19,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
-use crate::config::{self, Flaw, planted};
+use crate::config::{self, planted};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
@@ -283,7 +283,7 @@ impl Channels {
         let term = base.raft.term();
         if self.term != term {
             let events = core::mem::take(&mut self.events);
-            let is_forgotten = Flaw::HeldUpEntriesForgotten.active(context.flaw);
+            let is_forgotten = planted!(HeldUpEntriesForgotten, context.flaw);
             let held_up = if is_forgotten { Index(0) } else { self.held_up };
             *self = Self { term, events, held_up, ..Self::default() };
         }

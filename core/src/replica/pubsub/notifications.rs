@@ -54,7 +54,7 @@ impl Channels {
             }
             // An event may become two messages, so it takes two places.
             let place = 2 * event.place;
-            let place = if Flaw::EventsShareTheirPlace.active(context.flaw) { 0 } else { place };
+            let place = planted!(place, context.flaw, EventsShareTheirPlace => 0);
             let place = EventPlace { term, version: event.version.0, place };
             self.events.push((place, event));
         }
@@ -71,7 +71,7 @@ impl Channels {
             || ChannelKind::ALL.into_iter().any(has_subscribers) || has_yet_to_ask();
         let may_get_events = || base.applied < base.raft.commit() && may_have_subscribers();
         let owes = !self.events.is_empty() || may_get_events();
-        owes && !Flaw::LeaderMovesBeforeEvents.active(flaw)
+        planted!(owes, flaw, LeaderMovesBeforeEvents => false)
     }
 
     /// This replica no longer leads, or must not because its keys are wrong. The next leader may

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Outcome, Reading, Scope, Spec};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Request, scan};
 use crate::replica::Replica;
@@ -32,7 +32,7 @@ impl Replica {
             }
         }
         let is_locked = command::refuses_locked(spec, args, &self.base.store);
-        let is_locked = is_locked && !Flaw::LockedKeyRead.active(context.flaw);
+        let is_locked = planted!(is_locked, context.flaw, LockedKeyRead => false);
         if is_locked && self.participant.is_patient(context) {
             return Found::MustWait;
         }
@@ -54,7 +54,8 @@ impl Replica {
         let error = refusal(request, &self.base.store).or(is_locked.then_some(command::LOCKED));
         // A repeated read names the next write of its client, and must not see that write.
         let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write));
-        let is_overtaken = is_overtaken && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
+        let is_overtaken =
+            planted!(is_overtaken, context.flaw, RepeatedReadSeesLaterWrite => false);
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done

@@ -7,7 +7,7 @@ use core::mem::discriminant;
 
 use crate::bytes::put_bytes;
 use crate::command::kept_users;
-use crate::config::{Flaw, Reads, planted};
+use crate::config::{Reads, planted};
 use crate::context::Context;
 use crate::ids::{Index, Keyspace, NodeId, Term};
 use crate::message::{Finding, Query, Question, UserList};
@@ -155,7 +155,7 @@ impl Replica {
             return list_users(&self.base, from, query, context);
         }
         if let Question::Changes { after, .. } = question
-            && !Flaw::OutdatedQuestionStays.active(context.flaw)
+            && !planted!(OutdatedQuestionStays, context.flaw)
         {
             self.queries.waiting.retain(|waiting| !waiting.is_behind(from, query, after));
         }
@@ -259,8 +259,7 @@ fn serve_query(
         _ if !applied => return false,
         Question::Kept { term, index } => {
             let kept = base.kept(term, index);
-            let doubts =
-                Flaw::KeptLocalWriteDoubted.active(context.flaw) && term < base.raft.term();
+            let doubts = planted!(KeptLocalWriteDoubted, context.flaw) && term < base.raft.term();
             let kept = kept.filter(|_| !doubts).unwrap_or_default();
             Finding::Kept { term, index, kept }
         }

@@ -293,7 +293,7 @@ impl Reads {
     /// Later reads need a round of their own. A round proves nothing for a read that arrives after
     /// its messages have left.
     pub(in crate::replica) fn end_turn(&mut self, flaw: Flaw) {
-        let keeps_round = Flaw::ReadJoinsEarlierRound.active(flaw) && self.needs_leader();
+        let keeps_round = planted!(ReadJoinsEarlierRound, flaw) && self.needs_leader();
         if !keeps_round {
             self.turn_round = 0;
         }
@@ -433,7 +433,7 @@ impl Replica {
         let has_needed_writes = needed <= Position::after(self.base.applied);
         let is_next =
             self.reads.is_empty() || !self.reads.unfinished.has_any(request.origin, request.spec);
-        let is_next = is_next || Flaw::PassedReadRepeated.active(context.flaw);
+        let is_next = planted!(is_next, context.flaw, PassedReadRepeated => true);
         // Even without a lease, the read looks at the store now. Only its answer has to wait.
         match has_needed_writes.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
@@ -545,7 +545,7 @@ impl Replica {
         let last = self.base.last_write();
         // A read that does not name all its keys may depend on any write.
         let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
-        let names_none = names_none && !Flaw::KeylessReadPassesWrite.active(context.flaw);
+        let names_none = planted!(names_none, context.flaw, KeylessReadPassesWrite => false);
         if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
             needed = last;
         }

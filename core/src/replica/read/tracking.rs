@@ -4,7 +4,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
@@ -92,7 +92,7 @@ fn keys_since(after: Version, changes: &Changes, flaw: Flaw) -> Result<Vec<u8>, 
             if change.kind == ChangeKind::Cleared {
                 return Err(Unlisted::Flushed);
             }
-            if Flaw::NewTtlNotInvalidated.active(flaw) && change.kind == ChangeKind::Expiry {
+            if planted!(NewTtlNotInvalidated, flaw) && change.kind == ChangeKind::Expiry {
                 continue;
             }
             ChangedKeys::put(&mut keys, change.version.0, change.key.name);

@@ -4,7 +4,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Reader;
 use crate::command::{self, Import};
-use crate::config::{Bug, Flaw, planted};
+use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::entry;
 use crate::event::StepDown;
@@ -77,7 +77,7 @@ impl Replica {
         }
         // A transaction across partitions that has locked keys here ends first.
         let is_locked = self.participant.locks().is_some();
-        let is_locked = is_locked && !Flaw::SealIgnoresLocks.active(context.flaw);
+        let is_locked = planted!(is_locked, context.flaw, SealIgnoresLocks => false);
         if is_locked {
             return;
         }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{KEYSPACES, Keyspace};
 use crate::replica::Replica;
@@ -52,7 +52,7 @@ impl Replica {
         assert!(!self.is_within_entry(), "a shadow has whole entries only");
         let is_first = self.base.id == context.ring.partitioning_of(self.base.id).first();
         let mut end = if is_first { u8::MAX } else { KEYSPACES };
-        if Flaw::BackupEndsAtEmptyKeyspace.active(context.flaw) {
+        if planted!(BackupEndsAtEmptyKeyspace, context.flaw) {
             end = (0..KEYSPACES).find(|it| self.base.store.len(Keyspace(*it)) == 0).unwrap_or(end);
         }
         self.base.store.begin_shadow(shadow, version_of(self.base.applied, u16::MAX.into()), end);

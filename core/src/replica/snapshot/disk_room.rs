@@ -7,7 +7,7 @@
 //! **Invariant: the snapshots that the room of a node does not count yet fit into its free disk.**
 //! Either all of them fit, or each engine has at most one such snapshot.
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, Shortage};
 use crate::ids::PartitionId;
 use crate::room::BESIDE_KEYS;
@@ -26,7 +26,7 @@ pub(crate) fn has_room_on_disk(id: PartitionId, data: u64, context: &Context<'_>
     let Some(room) = rooms.of(context.config.node) else { return true };
     let engines = u64::from(context.config.engines);
     let free = room.free_disk();
-    if Flaw::SnapshotsTakeLastByte.active(context.flaw) {
+    if planted!(SnapshotsTakeLastByte, context.flaw) {
         return data < free;
     }
     let other_data = room.used.data.saturating_sub(data);

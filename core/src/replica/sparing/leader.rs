@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, Flaw};
+use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
@@ -66,7 +66,7 @@ impl Sparing {
             self.spare_followers(base, feeds, queries, context);
         let has_full_disk = is_full_here || self.is_active;
         let hands_over = is_full_here && !was_transferring;
-        let hands_over = hands_over && !Flaw::FullLeaderStays.active(context.flaw);
+        let hands_over = planted!(hands_over, context.flaw, FullLeaderStays => false);
         if needs_all && has_full_disk {
             self.announce_need(base, context);
         } else if hands_over {
@@ -119,7 +119,7 @@ impl Sparing {
             raft.config().quorum(Bug::None, helps)
         };
         let can_commit = has_majority(&|it| is_sound(it) && !is_fed(it));
-        let can_commit = can_commit || Flaw::NeededFollowerSpared.active(context.flaw);
+        let can_commit = planted!(can_commit, context.flaw, NeededFollowerSpared => true);
         if can_commit {
             self.lacks_majority_since = None;
             return false;
@@ -134,8 +134,8 @@ impl Sparing {
     /// writes, and these would go to a full disk.
     fn announce_need(&mut self, base: &Base, context: &mut Context<'_>) {
         let id = base.id;
-        if !context.has_majority_with_disk(id)
-            || Flaw::NeedOfDisksUntold.active(context.flaw)
+        let has_majority = context.has_majority_with_disk(id);
+        if !planted!(has_majority, context.flaw, NeedOfDisksUntold => false)
             || !self.may_tell(context)
         {
             return;
@@ -199,7 +199,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     fn supply(&self, is_awaited: bool) -> Supply {
         let is_cheaply_helped = || is_awaited && self.lacks_little();
         let needs_no_share = self.finishes_copy() || is_cheaply_helped();
-        let needs_no_share = needs_no_share || Flaw::FullFollowerIsFed.active(self.context.flaw);
+        let needs_no_share = planted!(needs_no_share, self.context.flaw, FullFollowerIsFed => true);
         if needs_no_share {
             return Supply::Usual;
         }
@@ -266,7 +266,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
         let has_shrunk = self.data < share.data;
         let regains =
             has_shrunk && expected < u128::from(self.room.data_limit()) * u128::from(share.data);
-        regains && !Flaw::DeletesMissFullFollower.active(self.context.flaw)
+        planted!(regains, self.context.flaw, DeletesMissFullFollower => false)
     }
 
     /// Bytes of the entries after `index`, if the leader has them all.

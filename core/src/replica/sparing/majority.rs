@@ -8,7 +8,7 @@
 
 use crate::command::spec::flag;
 use crate::command::{self, Queued, Spec};
-use crate::config::{Bug, Flaw};
+use crate::config::{Bug, planted};
 use crate::context::{Context, writes};
 use crate::ids::{Keyspace, NodeId};
 use crate::peers::Peers;
@@ -73,9 +73,9 @@ impl Replica {
 
     #[cold]
     fn needs_full_disk(&self, command: &Queued<'_>, context: &Context<'_>) -> bool {
-        awaited_disk(&self.base.raft, context.peers).is_some()
-            && (writes(command.spec) || self.read_needs_commit(command, context))
-            && !Flaw::WriteWaitsForFullDisk.active(context.flaw)
+        let needs_it = awaited_disk(&self.base.raft, context.peers).is_some()
+            && (writes(command.spec) || self.read_needs_commit(command, context));
+        planted!(needs_it, context.flaw, WriteWaitsForFullDisk => false)
     }
 
     /// Whether a read needs an entry that is not committed, or a new one for an overdue key.

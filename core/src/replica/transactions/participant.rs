@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Reader;
 use crate::command::{self, Draft, Piece, Queued, Step};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, Origin, Request, writes};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
@@ -126,7 +126,7 @@ impl Participant {
     pub(in crate::replica) fn is_patient(&self, context: &Context<'_>) -> bool {
         let ages = |locked: &&Locked| {
             let is_known = locked.batch.is_some();
-            is_known || Flaw::InheritedLocksAgeEarly.active(context.flaw)
+            planted!(is_known, context.flaw, InheritedLocksAgeEarly => true)
         };
         let age =
             self.locked.as_ref().filter(ages).map(|locked| context.now.mono.since(locked.since));
@@ -136,7 +136,7 @@ impl Participant {
     /// Whether a command has to wait for the end of the locks.
     pub(in crate::replica) fn delays(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
         let must_wait = self.bars(request) && self.is_patient(context);
-        if Flaw::LockedKeyRead.active(context.flaw) {
+        if planted!(LockedKeyRead, context.flaw) {
             return must_wait && writes(request.spec);
         }
         must_wait
@@ -305,7 +305,7 @@ pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_
 /// Shows the writes of a piece to the clients that wait for elements, as with any other write.
 fn note_piece(replica: &mut Replica, piece: &[u8], index: Index, context: &Context<'_>) {
     let claims = replica.blocked.waiting_clients() > 0;
-    let claims = claims && !Flaw::PieceClaimsNothing.active(context.flaw);
+    let claims = planted!(claims, context.flaw, PieceClaimsNothing => false);
     command::each_command(Piece(piece).calls(), |Queued { spec, keyspace, args }| {
         if claims {
             command::uses(spec, *keyspace, args, |one| {
@@ -369,7 +369,7 @@ fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Ind
     replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, step);
     replica.settle_shared(context.config);
     // The coordinator relies on these steps, so a crash must not undo them.
-    replica.base.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
+    replica.base.batch.synced |= planted!(true, context.flaw, LocksNotSynced => false);
     replica.base.batch_index()
 }
 
@@ -415,7 +415,7 @@ fn remind_if_due(replica: &mut Replica, context: &mut Context<'_>) {
         context.not_taken(id, origin, Fate::Running, Term(0), None);
     }
     let overdue = locked.batch;
-    let overdue = if Flaw::LockedForEver.active(context.flaw) { None } else { overdue };
+    let overdue = planted!(overdue, context.flaw, LockedForEver => None);
     if let Some(batch) = overdue {
         Asker::own(id, context).tell(Report::Overdue { batch }, context);
     }

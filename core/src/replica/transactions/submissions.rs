@@ -8,7 +8,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{Scope, Step};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::entry::Forwarded;
 use crate::ids::{BatchId, PartitionId, Term};
@@ -100,7 +100,7 @@ impl Submissions {
         for command in self.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec) {
             let is_fresh =
                 command.forwarded.is_none_or(|write| foretell_fresh(&mut answers, write));
-            let is_fresh = is_fresh || Flaw::ResentTransactionRuns.active(flaw);
+            let is_fresh = planted!(is_fresh, flaw, ResentTransactionRuns => true);
             if !take(&command.request(&mut buffer), is_fresh) {
                 break;
             }

@@ -14,7 +14,7 @@ mod forecast;
 use alloc::collections::{BTreeMap, VecDeque};
 
 use crate::command::{Likeness, Spec, items_for};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{Index, NodeId};
 use crate::replica::read::reads::Position;
@@ -74,7 +74,7 @@ impl Backlog {
     #[inline(never)]
     fn has_room_for_one(&self, node: NodeId, context: &Context<'_>) -> bool {
         let has_room = self.expected.get(&node).is_none_or(|expected| *expected < BUDGET);
-        has_room || Flaw::CostlyWritesFillTheLog.active(context.flaw)
+        planted!(has_room, context.flaw, CostlyWritesFillTheLog => true)
     }
 
     /// A write has joined the log.

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, Spec, WATCH};
-use crate::config::{Bug, EngineConfig, Flaw, Size, planted};
+use crate::config::{Bug, EngineConfig, Size, planted};
 use crate::context::portion::Portion;
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
@@ -397,7 +397,7 @@ impl Replica {
         }
         cold_path();
         let has_level = context.ring.level() >= Level::RELEASE_0_3;
-        if self.base.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
+        if self.base.accepts() && (planted!(has_level, context.flaw, OperationAboveLevel => true)) {
             // Until it is applied, further commands repeat it, which does no harm.
             self.propose_barrier(command::encode_trace_removals, context);
         }
@@ -527,7 +527,7 @@ impl Replica {
             // An earlier read of its client may have to be repeated, and must not see the write
             // then. The client gets its replies in order, so waiting delays nothing.
             let follows_read = self.reads.has_unfinished(waiter.origin);
-            let follows_read = follows_read && !Flaw::LocalWritePassesRead.active(context.flaw);
+            let follows_read = planted!(follows_read, context.flaw, LocalWritePassesRead => false);
             if follows_read {
                 self.has_local_writes = true;
                 continue;

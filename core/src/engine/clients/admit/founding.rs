@@ -4,7 +4,7 @@
 use core::fmt;
 
 use crate::command::Scope;
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::eventual::is_founded;
@@ -38,7 +38,8 @@ impl Founding {
         );
         // Only the founded ring tells whether this level still needs an upgrade.
         let needs_level = command.spec.level >= Level::RELEASE_0_7;
-        if needs_no_data && !needs_level || Flaw::WatchBeforeFounding.active(context.flaw) {
+        let needs_nothing = needs_no_data && !needs_level;
+        if planted!(needs_nothing, context.flaw, WatchBeforeFounding => true) {
             return Ok(());
         }
         let now = context.now.mono;

@@ -6,7 +6,7 @@
 use crate::command::connection::Connection;
 use crate::command::spec::flag::{ADMIN, WRITE};
 use crate::command::{Scope, Spec};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::route::router::Router;
@@ -65,7 +65,7 @@ impl OtherWriters {
         let (_, until) =
             *self.wait.get_or_insert((epoch, now.plus(context.config.timing.patience)));
         self.is_due = now >= self.report_at;
-        if Flaw::WritePassesMarker.active(context.flaw) {
+        if planted!(WritePassesMarker, context.flaw) {
             return Ok(());
         }
         Err(if now < until { Stop::Wait } else { Stop::Refuse(Bar::Unrecorded) })
@@ -112,7 +112,8 @@ pub(super) fn changes_data(
             spec.has(WRITE) && !spec.has(ADMIN)
         }
     };
-    if spec.scope != Scope::Exec || Flaw::QueuedWritePassesGuard.active(context.flaw) {
+    let is_no_exec = spec.scope != Scope::Exec;
+    if planted!(is_no_exec, context.flaw, QueuedWritePassesGuard => true) {
         return changes(spec, args);
     }
     let mut found = false;

@@ -8,7 +8,7 @@ use alloc::string::String;
 
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Spec};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 pub(super) use crate::extra::Rise;
 use crate::ring::Level;
 
@@ -32,7 +32,7 @@ impl Rise {
             let name = spec.name.to_ascii_uppercase().replace('|', " ");
             let user = String::from_utf8_lossy(sender.user());
             let cause = format!("{name} from user {user} at {}", sender.address_or_unknown());
-            let level = if Flaw::UseFinishesUpgrade.active(flaw) { Level::SPOKEN } else { level };
+            let level = planted!(level, flaw, UseFinishesUpgrade => Level::SPOKEN);
             Self { level, cause: cause.into() }
         })
     }

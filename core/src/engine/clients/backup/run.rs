@@ -10,7 +10,7 @@ use alloc::string::String;
 use super::incoming::Page;
 use super::is_all_eventual;
 use super::part::{Part, Stage};
-use crate::config::{EngineConfig, Flaw, Size, planted};
+use crate::config::{EngineConfig, Size, planted};
 use crate::context::Context;
 use crate::context::window::{self, Window};
 use crate::engine::partitions::Partitions;
@@ -60,7 +60,7 @@ impl Run {
     }
 
     fn attempt(extent: Extent, tries_until: Instant, context: &mut Context<'_>) -> Self {
-        let skips = Flaw::BackupSkipsEventual.active(context.flaw) && extent == Extent::All;
+        let skips = planted!(BackupSkipsEventual, context.flaw) && extent == Extent::All;
         let eventual = context.ring.eventual_partitioning().filter(|_| !skips);
         let ids = (extent == Extent::All)
             .then_some(context.partitioning)

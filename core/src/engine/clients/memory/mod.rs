@@ -23,7 +23,7 @@ use core::cmp::Reverse;
 
 use crate::budget::Holder;
 use crate::command::{self, Ceiling, Scope, Spec, can_run_later};
-use crate::config::Flaw;
+use crate::config::{Flaw, planted};
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
 use crate::context::{Context, writes};
 use crate::engine::clients::memory::crowding::Crowding;
@@ -197,7 +197,7 @@ impl Clients {
             held.add(own);
             fixed += if client.connection.within { TRANSLATED_BYTES } else { CONNECTION_BYTES };
         }
-        if !Flaw::SharedMessagesNotCounted.active(context.flaw) {
+        if !planted!(SharedMessagesNotCounted, context.flaw) {
             held.output += context.sessions.channels.shared.bytes();
         }
         let audience = context.sessions.channels.audience.memory();
@@ -320,7 +320,7 @@ pub(super) fn refuses_read(spec: &Spec, args: &Args<'_>, context: &Context<'_>) 
 }
 
 fn counts_commands(flaw: Flaw) -> bool {
-    !Flaw::TransactionsNotCounted.active(flaw)
+    planted!(true, flaw, TransactionsNotCounted => false)
 }
 
 impl Memory {

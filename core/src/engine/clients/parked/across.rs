@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use crate::command::Merge;
 use crate::command::{self, Collected, EXEC, Pass, ReadAcross, Scope, Spec, each_reply, is_flush};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::admit::eventual::FLUSHALL;
@@ -99,7 +99,8 @@ pub(in crate::engine::clients) fn crosses(asked: &Asked<'_>, context: &Context<'
     }
     if is_flush(spec) {
         // Otherwise it could fall between the pieces of any client's transaction.
-        return has_no_limits(context.ring) && !Flaw::FlushSplitsTransactions.active(context.flaw);
+        let is_unlimited = has_no_limits(context.ring);
+        return planted!(is_unlimited, context.flaw, FlushSplitsTransactions => false);
     }
     partition_of(spec, args, keyspace, context.partitioning).is_err()
         && command::may_cross(spec, args, context.ring.level())
@@ -181,7 +182,7 @@ impl Submitter {
             let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
             for id in written {
                 client.written.add(id);
-                if Flaw::WaitMissesParticipants.active(context.flaw) {
+                if planted!(WaitMissesParticipants, context.flaw) {
                     break;
                 }
             }

@@ -22,7 +22,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::{self, Scope, put_back, timeout};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::{Context, writes};
 use crate::engine::clients::parked::Parts;
 use crate::engine::clients::parked::across;
@@ -211,7 +211,7 @@ impl Blocked {
             ranks: Vec::new(),
             until,
             unblocked: false,
-            may_end: Flaw::NilWithoutLook.active(context.flaw),
+            may_end: planted!(NilWithoutLook, context.flaw),
             is_last_try: false,
             puts_back: false,
             runs_first,

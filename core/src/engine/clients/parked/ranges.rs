@@ -12,7 +12,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{KEYRANGE_STEP, Merge, RangeQuery, each_reply};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::reshard::Resharding;
@@ -199,7 +199,7 @@ impl Scan {
             let next = self.query.take_step(reply).expect("a step replies with a cursor and names");
             self.cursors.extend(next.map(|place| Cursor { place, ..cursor }));
         }
-        if Flaw::RangeEndsAtFullPage.active(context.flaw) && self.query.is_full() {
+        if planted!(RangeEndsAtFullPage, context.flaw) && self.query.is_full() {
             self.cursors.clear();
         }
         // A page that is too large ends the query, and becomes an error.

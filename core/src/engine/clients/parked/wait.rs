@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::dots::Dot;
 use crate::engine::clients::Asked;
@@ -321,7 +321,7 @@ impl Waits {
         partition: PartitionId,
         context: &Context<'_>,
     ) {
-        if Flaw::RefusedWaitAsksLate.active(context.flaw) {
+        if planted!(RefusedWaitAsksLate, context.flaw) {
             return;
         }
         let soon = context.now.mono.plus(context.config.timing.retry_pause());
@@ -342,7 +342,8 @@ impl Waits {
         context: &mut Context<'_>,
     ) {
         for lost in context.sessions.unconfirmed.settle(id, asked, kept) {
-            if context.sessions.is_open(lost) && !Flaw::LostLocalWriteCounted.active(context.flaw) {
+            let is_open = context.sessions.is_open(lost);
+            if planted!(is_open, context.flaw, LostLocalWriteCounted => false) {
                 let client = context.sessions.client_mut(lost.client).expect("it is connected");
                 client.has_lost_writer = true;
                 self.end(lost.client, false, context);

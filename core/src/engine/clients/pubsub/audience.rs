@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::{Party, Update};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::ids::{EngineId, Life, NodeId};
@@ -63,7 +63,8 @@ impl AudienceReports {
             }
             stays
         });
-        if self.sent > 0 && !Flaw::LostAudienceUnnoticed.active(context.flaw) {
+        let has_sent = self.sent > 0;
+        if planted!(has_sent, context.flaw, LostAudienceUnnoticed => false) {
             self.send_to_all(self.sent, Update::NOTHING, context);
         }
     }

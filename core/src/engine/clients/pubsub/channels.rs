@@ -6,7 +6,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::{ChannelKind, Merge, Scope, is_of_events, put_subscription};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::{Context, Origin, Request};
 use crate::engine::clients::route::router;
 use crate::engine::clients::route::router::refuses_copies;
@@ -78,7 +78,7 @@ impl Clients {
             return context.reply_bytes(ticket, &bytes);
         }
         // A subscription has ended here, whether or not its leader learns of that.
-        let may_fail = joins || Flaw::UnsubscribeNeedsLeader.active(context.flaw);
+        let may_fail = planted!(joins, context.flaw, UnsubscribeNeedsLeader => true);
         let merge = if may_fail { Merge::First } else { Merge::AnyOk };
         context.sessions.split(ticket, merge, proto, 1 + counts.len(), Vec::new());
         context.reply_bytes(ticket, &bytes);

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::Import;
-use crate::config::{Bug, Flaw, Size, planted};
+use crate::config::{Bug, Size, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::raising::Raising;
@@ -80,8 +80,8 @@ impl Copier {
         let from = context.partitioning;
         let to = context.ring.reshard()?.to;
         // Under another list of prefixes, a key may go to any partition.
-        let keeps_slots = from.colocation() == to.colocation()
-            || Flaw::ColocatedKeysNotCopied.active(context.flaw);
+        let keeps_slots = from.colocation() == to.colocation();
+        let keeps_slots = planted!(keeps_slots, context.flaw, ColocatedKeysNotCopied => true);
         let (first, last) = if keeps_slots { from.slots_of(source) } else { (0, SLOTS - 1) };
         let by_slots =
             (to.partition_of_slot(first).0..=to.partition_of_slot(last).0).map(PartitionId);
@@ -336,8 +336,8 @@ impl Copier {
 }
 
 fn shifts_times(context: &Context<'_>) -> bool {
-    context.ring.level() >= Level::RELEASE_0_4
-        && !Flaw::ReshardingKeepsDeadlines.active(context.flaw)
+    let has_level = context.ring.level() >= Level::RELEASE_0_4;
+    planted!(has_level, context.flaw, ReshardingKeepsDeadlines => false)
 }
 
 /// When the speed of moves allows the next record. It does not count while clients wait.

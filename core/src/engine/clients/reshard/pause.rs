@@ -8,7 +8,7 @@
 //! may go on for a moment, to reach its EXEC.
 
 use crate::command::{Scope, Spec};
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::Clients;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
@@ -127,8 +127,8 @@ impl Clients {
             let longest = context.now.mono.plus(reshard.longest_pause());
             let until = longest.plus(context.config.timing.patience);
             let until = planted!(until, context.config.bug, SealWithoutPause => Instant(0));
-            let spares =
-                reshard.phase == Phase::Pausing && !Flaw::PauseHoldsWatchers.active(context.flaw);
+            let spares = reshard.phase == Phase::Pausing;
+            let spares = planted!(spares, context.flaw, PauseHoldsWatchers => false);
             let spares_until = if spares { context.now.mono.plus(WATCH_GRACE) } else { Instant(0) };
             Pause { reshard, until, spares_until, uncounted, reported: false }
         });

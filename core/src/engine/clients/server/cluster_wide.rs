@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::connection::{Connection, Effect};
 use crate::command::{Merge, MergeRule};
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
 use crate::engine::clients::Asked;
@@ -204,7 +204,7 @@ impl OpenCommand {
     /// A list leaves out the missed nodes. Otherwise see [`MergeRule::Reached`].
     fn answer(&mut self, context: &mut Context<'_>) {
         assert!(self.unasked.is_empty() && self.awaited.is_empty(), "a node may still answer");
-        if Flaw::MissedNodeUnreported.active(context.flaw) {
+        if planted!(MissedNodeUnreported, context.flaw) {
             self.missed.clear();
         }
         let parts: Vec<&[u8]> = self.parts.iter().map(Vec::as_slice).collect();

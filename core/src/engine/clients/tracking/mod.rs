@@ -1,22 +1,22 @@
 //! CLIENT TRACKING: tells clients when keys that they may have cached change.
 //!
 //! **Invariant: if a key changes after a tracked read of it, the client gets an invalidation behind
-//! the answer, at most [`feed::SILENCE`] after the write was acknowledged.**
+//! the answer, at most [`poller::SILENCE`] after the write was acknowledged.**
 //!
 //! * The engine of the client follows the history of changes of each partition that its clients
-//!   read: see [`Feed`]. Leaders keep nothing that a failure could lose.
-//! * A read leaves only once the feed has a place in that history. The read is linearizable, so it
-//!   sees all changes up to that place, and the feed brings all later ones.
-//! * If a feed may have missed a change, the engine invalidates each of its keys by name. It has no
-//!   names for clients in broadcast mode, and closes them. Only a flush is announced without
+//!   read: see [`Poller`]. Leaders keep nothing that a failure could lose.
+//! * A read leaves only once the poller has a place in that history. The read is linearizable, so
+//!   it sees all changes up to that place, and the poller brings all later ones.
+//! * If a poller may have missed a change, the engine invalidates each of its keys by name. It has
+//!   no names for clients in broadcast mode, and closes them. Only a flush is announced without
 //!   keys, because some libraries cannot read that.
 //! * A change may overtake the answer to a read. So the invalidation is repeated behind that
 //!   answer: see [`Trackers`].
-//! * A key that no feed covers is invalidated right behind its answer.
-//! * Writes through this engine do not wait for the feed: see [`OpenWrites`].
+//! * A key that no poller covers is invalidated right behind its answer.
+//! * Writes through this engine do not wait for the poller: see [`OpenWrites`].
 //! * A redirection to another node may take a further second: see [`streams`].
 
-mod feed;
+mod poller;
 mod streams;
 mod trackers;
 mod writes;
@@ -41,7 +41,7 @@ use crate::resp::{Args, Proto};
 use crate::session::{NAME_BYTES, Parked};
 use crate::time::Instant;
 
-use feed::{Feed, News, PATIENCE};
+use poller::{News, PATIENCE, Poller};
 use streams::{IncomingStreams, Outcome};
 use trackers::{Reader, Trackers, UNKNOWN_KEYS};
 use writes::{OpenWrite, OpenWrites, Written};
@@ -63,7 +63,7 @@ const SILENT_NODE: &str =
 /// The keys of a command that matter for tracking.
 #[derive(Debug, Default)]
 pub(super) struct Uses {
-    /// Those that its client may cache, each with its partition if a feed covers that.
+    /// Those that its client may cache, each with its partition if a poller covers that.
     reads: Vec<(Option<PartitionId>, Vec<u8>)>,
     /// Those that it may change, and that some client may have cached.
     writes: Vec<Written>,
@@ -73,18 +73,18 @@ pub(super) struct Uses {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Tracking {
     trackers: Trackers,
-    feeds: BTreeMap<PartitionId, Feed>,
-    /// The bytes of the tables of all feeds.
+    pollers: BTreeMap<PartitionId, Poller>,
+    /// The bytes of the tables of all pollers.
     bytes: usize,
     joining: Vec<Joining>,
     writes: OpenWrites,
     /// The invalidations of other nodes for connections of this one.
     incoming: IncomingStreams,
-    /// The epoch of the ring whose partitions the feeds follow.
+    /// The epoch of the ring whose partitions the pollers follow.
     epoch: Option<Epoch>,
 }
 
-/// A CLIENT TRACKING ON that waits for its feeds, or for the engine of its target.
+/// A CLIENT TRACKING ON that waits for its pollers, or for the engine of its target.
 #[derive(Debug)]
 struct Joining {
     ticket: Ticket,
@@ -156,26 +156,26 @@ impl Tracking {
     pub(super) fn remove(&mut self, client: ClientId) {
         self.trackers.remove(client);
         if self.is_empty() {
-            self.feeds.clear();
+            self.pollers.clear();
             self.bytes = 0;
         }
     }
 
-    /// A tracked read waits until the new feeds of its keys have their places.
+    /// A tracked read waits until the new pollers of its keys have their places.
     #[inline(always)]
     pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
-        wait_if(command.tracks && self.awaits_feeds(*command, context))
+        wait_if(command.tracks && self.awaits_pollers(*command, context))
     }
 
     #[cold]
-    fn awaits_feeds(&mut self, command: Offered<'_>, context: &Context<'_>) -> bool {
+    fn awaits_pollers(&mut self, command: Offered<'_>, context: &Context<'_>) -> bool {
         let mut waits = false;
         let now = context.now.mono;
         each_use(&command, context, |_, home, is_written| {
             if let Some(id) = home.filter(|_| !is_written) {
-                let feed = self.feeds.entry(id).or_insert_with(|| Feed::new(now));
-                feed.used_at = now;
-                waits |= feed.is_starting(now);
+                let poller = self.pollers.entry(id).or_insert_with(|| Poller::new(now));
+                poller.used_at = now;
+                waits |= poller.is_starting(now);
             }
         });
         waits
@@ -185,11 +185,11 @@ impl Tracking {
     pub(super) fn uses(&self, command: &Offered<'_>, context: &Context<'_>) -> Uses {
         let mut uses = Uses::default();
         each_use(command, context, |name, home, is_written| {
-            let feed = home.and_then(|id| self.feeds.get(&id));
+            let poller = home.and_then(|id| self.pollers.get(&id));
             if !is_written {
                 uses.reads
-                    .push((home.filter(|_| feed.is_some_and(Feed::has_place)), name.to_vec()));
-            } else if feed.is_some_and(|it| it.has_readers(name)) {
+                    .push((home.filter(|_| poller.is_some_and(Poller::has_place)), name.to_vec()));
+            } else if poller.is_some_and(|it| it.has_readers(name)) {
                 let key = |partition| Written::Key { partition, name: name.to_vec() };
                 uses.writes.extend(home.map(key));
             }
@@ -230,12 +230,12 @@ impl Tracking {
         for (home, name) in reads {
             // The table has a copy, and so has the open read.
             context.sessions.room.take(2 * (name.len() + NAME_BYTES));
-            match home.and_then(|id| self.feeds.get_mut(&id)) {
+            match home.and_then(|id| self.pollers.get_mut(&id)) {
                 None => self.trackers.invalidate_behind_last(client, name, context),
-                Some(feed) => {
+                Some(poller) => {
                     self.trackers.note_read(client, &name, context);
                     if !is_broadcast {
-                        self.bytes += feed.add_reader(&name, reader);
+                        self.bytes += poller.add_reader(&name, reader);
                         self.make_room(home, &name, context);
                     }
                 }
@@ -360,33 +360,33 @@ impl Tracking {
 
     /// The figures of INFO.
     pub(super) fn counts(&self, context: &Context<'_>) -> TrackingCounts {
-        let keys = self.feeds.values().map(Feed::keys).sum::<usize>() as u64;
+        let keys = self.pollers.values().map(Poller::keys).sum::<usize>() as u64;
         TrackingCounts { keys, ..self.trackers.counts(context) }
     }
 
     /// Answers the clients whose CLIENT TRACKING ON waits no longer.
     fn admit(&mut self, context: &mut Context<'_>) {
         self.reach_targets(context);
-        let has_places = self.feeds.values().all(Feed::has_place);
+        let has_places = self.pollers.values().all(Poller::has_place);
         let now = context.now.mono;
-        // A feed that finds its place closes all clients in broadcast mode.
-        let has_feeds = |it: &TrackingOptions| has_places || it.mode != TrackingMode::Broadcast;
+        // A poller that finds its place closes all clients in broadcast mode.
+        let has_pollers = |it: &TrackingOptions| has_places || it.mode != TrackingMode::Broadcast;
         let is_ready = |it: &mut Joining| {
             matches!(it.target, Target::Open | Target::Refused(_))
-                && (has_feeds(&it.options) || it.until <= now)
+                && (has_pollers(&it.options) || it.until <= now)
         };
         for Joining { ticket, options, target, .. } in self.joining.extract_if(.., is_ready) {
             if !context.sessions.is_open(ticket) {
                 continue;
             }
             context.sessions.resume(ticket, Parked::Tracking);
-            if !has_feeds(&options) {
+            if !has_pollers(&options) {
                 context.reply(ticket, Proto::Resp2, |reply| reply.error(NO_LEADER));
             } else if let Target::Refused(text) = target {
                 context.reply(ticket, Proto::Resp2, |reply| reply.error(text));
             } else {
                 if options.no_loop {
-                    self.feeds.values_mut().for_each(|feed| feed.ask_now(context.now.mono));
+                    self.pollers.values_mut().for_each(|poller| poller.ask_now(context.now.mono));
                 }
                 self.trackers.add(ticket.client, &options);
                 let client = context.sessions.client_mut(ticket.client).expect("it is open");
@@ -402,7 +402,7 @@ impl Tracking {
         while self.bytes
             > TABLE_BYTES.within(&context.config.limits).min(context.sessions.room.portion())
             && let Some((id, name)) =
-                id.and_then(|id| Some((id, self.feeds.get(&id)?.key_after(newest)?)))
+                id.and_then(|id| Some((id, self.pollers.get(&id)?.key_after(newest)?)))
         {
             self.invalidate_key(id, &name, None, context);
         }
@@ -416,8 +416,8 @@ impl Tracking {
         author: Option<Reader>,
         context: &mut Context<'_>,
     ) {
-        let Some(feed) = self.feeds.get_mut(&id) else { return };
-        for reader in feed.take_readers(name, author, &mut self.bytes) {
+        let Some(poller) = self.pollers.get_mut(&id) else { return };
+        for reader in poller.take_readers(name, author, &mut self.bytes) {
             if let Some(client) = self.trackers.client(reader) {
                 self.trackers.invalidate(client, Some(&[name]), context);
             }
@@ -425,17 +425,17 @@ impl Tracking {
     }
 }
 
-/// Feeds.
+/// Pollers.
 impl Tracking {
-    /// Asks the leaders for changes, and gives up the places of feeds that have been silent.
+    /// Asks the leaders for changes, and gives up the places of pollers that have been silent.
     #[inline]
     pub(in crate::engine) fn go_on(
         &mut self,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        if !self.feeds.is_empty() {
-            self.run_feeds(partitions, context);
+        if !self.pollers.is_empty() {
+            self.run_pollers(partitions, context);
         }
     }
 
@@ -465,11 +465,11 @@ impl Tracking {
         self.trackers.send_repeated(context);
     }
 
-    /// When a feed or a stream needs a turn.
+    /// When a poller or a stream needs a turn.
     #[inline]
     pub(in crate::engine) fn wake(&self, now: Instant) -> Option<Instant> {
         let streams = self.trackers.streams.wake().into_iter().chain(self.incoming.wake());
-        self.feeds.values().map(|feed| feed.wake(now)).chain(streams).min()
+        self.pollers.values().map(|poller| poller.wake(now)).chain(streams).min()
     }
 
     /// Takes the answer of a leader.
@@ -480,21 +480,21 @@ impl Tracking {
         users: &Users,
         context: &mut Context<'_>,
     ) {
-        let Some(feed) = self.feeds.get_mut(&id) else { return };
+        let Some(poller) = self.pollers.get_mut(&id) else { return };
         // Commands may wait for its place.
-        context.sessions.urgent |= !feed.has_place();
-        let changes = match feed.take(changed, context) {
+        context.sessions.urgent |= !poller.has_place();
+        let changes = match poller.take(changed, context) {
             News::Late => return,
             News::Gap => return self.lose_changes(id, context),
             News::Flush => {
-                feed.take_all_readers(&mut self.bytes);
+                poller.take_all_readers(&mut self.bytes);
                 return self.trackers.announce_flush(context);
             }
             News::Keys(changes) => changes,
         };
         let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
         for (name, author) in changes {
-            let readers = feed.take_readers(name, author, &mut self.bytes);
+            let readers = poller.take_readers(name, author, &mut self.bytes);
             let readers = readers.into_iter().filter_map(|reader| self.trackers.client(reader));
             let author = author.and_then(|author| self.trackers.client(author));
             let listeners = self.trackers.listeners(name, users, context);
@@ -518,34 +518,36 @@ impl Tracking {
         context: &Context<'_>,
     ) {
         if context.sessions.is_open(ticket)
-            && let Some(feed) = self.feeds.get_mut(&id)
+            && let Some(poller) = self.pollers.get_mut(&id)
             && let Some(author) = self.trackers.author(ticket.client)
         {
-            feed.note_author(write, author);
+            poller.note_author(write, author);
         }
     }
 
     #[cold]
-    fn run_feeds(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+    fn run_pollers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let is_wanted = self.trackers.has_listeners() || !self.joining.is_empty();
         if self.epoch.replace(context.ring.epoch()) != Some(context.ring.epoch()) && is_wanted {
             self.follow_all(context);
         }
-        let is_lost = |(id, feed): &(&PartitionId, &Feed)| {
+        let is_lost = |(id, poller): &(&PartitionId, &Poller)| {
             let is_silent =
-                planted!(feed.is_silent(now), context.config.bug, SilentFeedTrusted => false);
+                planted!(poller.is_silent(now), context.config.bug, SilentFeedTrusted => false);
             is_silent || !context.partitioning.has(**id)
         };
-        let lost: Vec<PartitionId> = self.feeds.iter().filter(is_lost).map(|(id, _)| *id).collect();
+        let lost: Vec<PartitionId> =
+            self.pollers.iter().filter(is_lost).map(|(id, _)| *id).collect();
         for id in lost {
-            self.feeds.entry(id).and_modify(|feed| feed.give_up_place(now));
+            self.pollers.entry(id).and_modify(|poller| poller.give_up_place(now));
             self.lose_changes(id, context);
         }
-        self.feeds
-            .retain(|id, feed| context.partitioning.has(*id) && (is_wanted || feed.is_used(now)));
-        for (id, feed) in &mut self.feeds {
-            if let Some(query) = feed.next_query(*id, self.trackers.has_no_loop(), context) {
+        self.pollers.retain(|id, poller| {
+            context.partitioning.has(*id) && (is_wanted || poller.is_used(now))
+        });
+        for (id, poller) in &mut self.pollers {
+            if let Some(query) = poller.next_query(*id, self.trackers.has_no_loop(), context) {
                 partitions.ask(&query, context);
             }
         }
@@ -553,14 +555,14 @@ impl Tracking {
 
     fn follow_all(&mut self, context: &Context<'_>) {
         for id in context.partitioning.each_partition() {
-            self.feeds.entry(id).or_insert_with(|| Feed::new(context.now.mono));
+            self.pollers.entry(id).or_insert_with(|| Poller::new(context.now.mono));
         }
     }
 
     /// Any key of a partition may have changed. Tells the clients that may have one.
     fn lose_changes(&mut self, id: PartitionId, context: &mut Context<'_>) {
-        let Some(feed) = self.feeds.get_mut(&id) else { return };
-        let keys = feed.take_all_readers(&mut self.bytes);
+        let Some(poller) = self.pollers.get_mut(&id) else { return };
+        let keys = poller.take_all_readers(&mut self.bytes);
         let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
         for (name, readers) in &keys {
             for client in readers.iter().filter_map(|reader| self.trackers.client(*reader)) {
@@ -623,4 +625,4 @@ fn each_key(
     }
 }
 
-const _: () = assert!(PATIENCE.0 < feed::SILENCE.0, "a new feed has time for its first answer");
+const _: () = assert!(PATIENCE.0 < poller::SILENCE.0, "a new poller has time for its first answer");

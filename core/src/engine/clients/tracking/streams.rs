@@ -11,7 +11,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::ids::NodeId;
@@ -187,8 +187,8 @@ impl IncomingStreams {
         if name < stream.name || number <= stream.received {
             return false;
         }
-        let has_gap =
-            number > stream.received + 1 && !Flaw::RedirectGapIgnored.active(context.flaw);
+        let has_gap = number > stream.received + 1;
+        let has_gap = planted!(has_gap, context.flaw, RedirectGapIgnored => false);
         if has_gap || stream.has_ended {
             stream.end(from, &mut self.orphans, context);
             return false;
@@ -238,7 +238,7 @@ impl IncomingStreams {
         for (&node, stream) in self.streams.iter_mut().filter(|(_, it)| !it.targets.is_empty()) {
             assert!(!stream.has_ended, "a stream that has ended takes no target");
             let mut ends_at = stream.complete_at.plus(LEASE);
-            if Flaw::LateRedirectTrusted.active(context.flaw) {
+            if planted!(LateRedirectTrusted, context.flaw) {
                 ends_at = now.plus(LEASE);
             }
             if ends_at <= now {

@@ -1,8 +1,8 @@
 //! Lets clients read their own writes, although they cache keys.
 //!
-//! The feed may bring a change a moment after the answer to its write. A client that reads from its
-//! cache right then would miss its own write. So a write through this engine also invalidates the
-//! keys that it names, together with its answer, whether or not it has changed them.
+//! The poller may bring a change a moment after the answer to its write. A client that reads from
+//! its cache right then would miss its own write. So a write through this engine also invalidates
+//! the keys that it names, together with its answer, whether or not it has changed them.
 //!
 //! A flush invalidates all keys as it starts, so that this comes before its answer. Clients that
 //! read again meanwhile get another invalidation with that answer.

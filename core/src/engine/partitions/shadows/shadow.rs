@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::outgoing::Outgoing;
 use super::scan::Scan;
-use crate::config::{Flaw, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::partition::Partition;
 use crate::ids::{Index, KEYSPACES, Keyspace, Term};
@@ -135,8 +135,8 @@ impl Shadow {
             Phase::Applying(last) => {
                 *last = last.or_else(|| leader.base.last_taken());
                 // Other partitions may have applied their pieces of the locked batch.
-                let is_locked =
-                    leader.base.store.has_locks() && !Flaw::BackupIgnoresLocks.active(context.flaw);
+                let is_locked = leader.base.store.has_locks();
+                let is_locked = planted!(is_locked, context.flaw, BackupIgnoresLocks => false);
                 if leader.base.applied() < (*last)? || leader.is_within_entry() || is_locked {
                     return None;
                 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
+use crate::config::planted;
 use crate::context::{Context, Origin};
 use crate::message::{Answer, Fate};
 use crate::replica::forwarding::outbox::Outbox;
@@ -109,7 +109,7 @@ impl Outbox {
         }
         if self.queue.first() != oldest {
             self.heard(context);
-            if !Flaw::AdvancingQueueGivenUp.active(context.flaw) {
+            if !planted!(AdvancingQueueGivenUp, context.flaw) {
                 self.stay_patient(context);
             }
         }

@@ -18,7 +18,7 @@ const LISTED_BYTES: usize = 8 << 20;
 
 /// A string, and the bytes that a write has changed so far.
 #[derive(Debug)]
-pub(super) struct Draft<'s> {
+pub(super) struct Overlay<'s> {
     /// `None` if the key is missing.
     old: Option<Text<'s>>,
     /// The length after the write.
@@ -28,7 +28,7 @@ pub(super) struct Draft<'s> {
     has_event: bool,
 }
 
-/// What remains to be stored of a [`Draft`].
+/// What remains to be stored of a [`Overlay`].
 #[derive(Debug)]
 pub(super) struct Changes {
     is_new: bool,
@@ -37,7 +37,7 @@ pub(super) struct Changes {
     parts: Vec<(usize, Vec<u8>)>,
 }
 
-impl<'s> Draft<'s> {
+impl<'s> Overlay<'s> {
     /// Begins a write that makes the string at least `bits` long.
     pub(super) fn begin(keys: &'s Keys<'_>, name: &[u8], bits: u64) -> Result<Self, Stop<'static>> {
         let old = keys.get(name).map(Value::text).transpose()?;

@@ -179,7 +179,7 @@ pub(super) fn oldest_leftover(cell: Records<'_>, is_value: bool) -> Option<WallT
     leftovers(cell, is_value).next().map(|record| record.rank().time.wall())
 }
 
-/// One of the two cells of a [`Draft`].
+/// One of the two cells of a [`WorkingCopy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Own,
@@ -189,7 +189,7 @@ pub(super) enum Part {
 /// A copy of a head, and of the cell of one element, to be changed and stored again. Its memory is
 /// reused.
 #[derive(Debug, Default)]
-pub(super) struct Draft {
+pub(super) struct WorkingCopy {
     secret: u64,
     /// The records of both parts.
     cells: [Vec<u8>; 2],
@@ -202,7 +202,7 @@ pub(super) struct Draft {
     latest: Stamp,
 }
 
-impl Draft {
+impl WorkingCopy {
     /// Begins with these records.
     #[inline]
     pub(super) fn reset(&mut self, secret: u64, head: Head<'_>, element: Records<'_>) {

@@ -1,6 +1,6 @@
 //! Follows the changes of one partition, and knows which clients have read its keys.
 //!
-//! The feed asks the leader for the keys that have changed since its place in the history. The
+//! The poller asks the leader for the keys that have changed since its place in the history. The
 //! leader answers as soon as there are any, or after a while. It answers like a linearizable read,
 //! so the answer has every write that was acknowledged before the question. Questions and answers
 //! may be lost or come twice: only an answer that begins at the present place counts.
@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::config::{Flaw, Fsync};
+use crate::config::{Fsync, planted};
 use crate::context::Context;
 use crate::engine::clients::tracking::trackers::Reader;
 use crate::ids::{PartitionId, Term};
@@ -17,13 +17,13 @@ use crate::message::{ChangedKeys, Query, Question};
 use crate::replica::CHANGES_HOLD;
 use crate::time::{Instant, Span};
 
-/// A feed gives up its place if no question as young as this was answered.
+/// A poller gives up its place if no question as young as this was answered.
 pub(super) const SILENCE: Span = Span::millis(1_000);
-/// How long commands wait for the first place of a feed.
+/// How long commands wait for the first place of a poller.
 pub(super) const PATIENCE: Span = Span::millis(200);
 /// A question is repeated if its answer is this late.
 const LATE: Span = Span::millis(100);
-/// A feed without keys ends if no command has used it for this long.
+/// A poller without keys ends if no command has used it for this long.
 const LINGER: Span = Span::millis(10_000);
 
 /// Bytes of a key in the table besides its name, and bytes of each reader.
@@ -34,7 +34,7 @@ const _: () = assert!(3 * CHANGES_HOLD.0 + LATE.0 < SILENCE.0, "one lost answer 
 
 /// The changes of one partition.
 #[derive(Debug)]
-pub(super) struct Feed {
+pub(super) struct Poller {
     /// The term of the leader, and the version up to which all changes are known.
     place: Option<(Term, u64)>,
     /// All writes that were acknowledged before are known. Without a place: when that was lost.
@@ -54,7 +54,7 @@ pub(super) struct Feed {
 pub(super) enum News<'a> {
     /// None: it answers an earlier question.
     Late,
-    /// The feed has a new place, and may have missed changes.
+    /// The poller has a new place, and may have missed changes.
     Gap,
     /// A keyspace was flushed.
     Flush,
@@ -63,7 +63,7 @@ pub(super) enum News<'a> {
 }
 
 /// The history.
-impl Feed {
+impl Poller {
     pub(super) fn new(now: Instant) -> Self {
         let readers = BTreeMap::new();
         let authors = BTreeMap::new();
@@ -171,7 +171,7 @@ impl Feed {
 }
 
 /// The readers.
-impl Feed {
+impl Poller {
     pub(super) fn keys(&self) -> usize {
         self.readers.len()
     }
@@ -232,10 +232,8 @@ impl Feed {
 /// an accepted loss, it may lack entries, and give their versions to other writes.
 fn continues(before: Term, term: Term, context: &Context<'_>) -> bool {
     let all_sync = context.config.fsync == Fsync::Always && !context.peers.some_skip_syncs;
-    before == term
-        || all_sync
-            && before.generation() == term.generation()
-            && !Flaw::NewLeaderClosesTrackers.active(context.flaw)
+    let is_kept = all_sync && before.generation() == term.generation();
+    before == term || planted!(is_kept, context.flaw, NewLeaderClosesTrackers => false)
 }
 
 fn bytes_of(name: &[u8], readers: usize) -> usize {
