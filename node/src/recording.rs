@@ -134,8 +134,13 @@ struct Block {
 impl Queue {
     /// Starts the thread. It ends with the last copy of the queue.
     fn start(folder: PathBuf, limit: u64) -> io::Result<Self> {
-        let (taken, waiting, ended) = Default::default();
-        let state = Arc::new(State { folder, limit, taken, waiting, ended });
+        let state = Arc::new(State {
+            folder,
+            limit,
+            taken: AtomicU64::default(),
+            waiting: AtomicU64::default(),
+            ended: AtomicBool::default(),
+        });
         let (blocks, queued) = mpsc::channel();
         let shared = state.clone();
         std::thread::Builder::new().name("recording".into()).spawn(move || shared.write(queued))?;

@@ -26,7 +26,7 @@ use super::replay::Words;
 use super::resp::{Answer, Connection, unexpected};
 use budget::Budget;
 use digest::{Found, difference};
-use pieces::Pieces;
+use pieces::PagedRead;
 use sizes::{Size, Sizes};
 
 /// What a tool has learned about one server. It outlasts connections.
@@ -266,7 +266,7 @@ impl Reader {
     }
 
     fn assemble(&mut self, connection: &mut Connection, key: &[u8]) -> io::Result<Value> {
-        match Pieces::new(connection, &mut self.budget, key).payload() {
+        match PagedRead::new(connection, &mut self.budget, key).payload() {
             Ok(None) => Ok(Value::Missing),
             Ok(Some(payload)) => {
                 let ttl = final_answers(connection, [self.ttl_command(key)])?.remove(0);

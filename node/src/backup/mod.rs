@@ -8,7 +8,6 @@
 //! Only an empty file loads with a warning, because it is a valid backup of 0.1.0.
 //! This module knows no node. A path that begins with `s3://` names an object in a bucket.
 
-mod draft;
 mod gzip;
 mod marks;
 mod moment;
@@ -18,6 +17,7 @@ mod read;
 mod script;
 mod sink;
 mod stores;
+mod temp_file;
 #[cfg(test)]
 mod tests;
 mod version;

@@ -4,35 +4,37 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::backup::draft::Draft;
+use crate::backup::temp_file::TempFile;
 use crate::s3::{Address, Bucket, Upload};
 
 /// A backup in the making. If it is dropped, it leaves no file and no object.
 #[derive(Debug)]
 pub(super) enum Sink {
-    /// A file, or without a draft a pipe or a device.
-    File(File, Option<Draft>),
+    /// A file, or without a temporary file a pipe or a device.
+    File(File, Option<TempFile>),
     Object(Box<Upload>),
 }
 
 impl Sink {
     pub(super) fn create(path: &Path, s3_endpoint: Option<&str>) -> io::Result<Self> {
         if !Address::is_one(path) {
-            return Draft::create(path).map(|(file, draft)| Self::File(file, draft));
+            return TempFile::create(path).map(|(file, temporary)| Self::File(file, temporary));
         }
         let address = Address::of_object(path, s3_endpoint).map_err(io::Error::other)?;
         Ok(Self::Object(Box::new(Upload::begin(Bucket::open(&address)?, address.key)?)))
     }
 
     /// The file, if its bytes can still be changed.
-    pub(super) fn draft(&self) -> Option<&File> {
+    pub(super) fn temporary(&self) -> Option<&File> {
         if let Self::File(file, Some(_)) = self { Some(file) } else { None }
     }
 
     /// Makes the backup durable, and gives it its name.
     pub(super) fn publish(self) -> io::Result<()> {
         match self {
-            Self::File(file, draft) => draft.map_or(Ok(()), |draft| draft.publish(&file)),
+            Self::File(file, temporary) => {
+                temporary.map_or(Ok(()), |temporary| temporary.publish(&file))
+            }
             Self::Object(upload) => upload.finish(),
         }
     }

@@ -97,7 +97,7 @@ impl Writer {
     fn begin(form: Form, file: Destination, taken_at_ms: u64) -> io::Result<Self> {
         let buffer = match form {
             Form::Commands => HEADER.to_vec(),
-            Form::Rdb if file.draft().is_some() => version::header(version::LOWEST),
+            Form::Rdb if file.temporary().is_some() => version::header(version::LOWEST),
             Form::Rdb => version::header(version::STREAMED),
         };
         let out = Output { buffer, sum: 0, file };
@@ -246,7 +246,7 @@ impl Writer {
         if self.form == Form::Rdb {
             out.buffer.push(opcode::EOF);
             out.flush()?;
-            if let Some(file) = out.file.draft() {
+            if let Some(file) = out.file.temporary() {
                 out.sum ^= version::raise(file, file.metadata()?.len(), self.needs)?;
             }
         }
@@ -334,8 +334,8 @@ enum Destination {
 
 impl Destination {
     /// The file, if its bytes can still be changed.
-    fn draft(&self) -> Option<&File> {
-        if let Self::Plain(sink) = self { sink.draft() } else { None }
+    fn temporary(&self) -> Option<&File> {
+        if let Self::Plain(sink) = self { sink.temporary() } else { None }
     }
 }
 

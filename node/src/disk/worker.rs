@@ -116,7 +116,6 @@ impl DiskQueue {
     }
 
     fn in_order(mut disk: Box<dyn Disk>, spare_bytes: usize) -> Self {
-        let (log_end, state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
         let guard = disk.guard();
         let disk = Mutex::new(disk);
@@ -125,12 +124,12 @@ impl DiskQueue {
         Self {
             disk,
             guard,
-            log_end,
-            state,
-            work,
-            idle,
-            reports_unsynced,
-            level,
+            log_end: Arc::default(),
+            state: Mutex::default(),
+            work: Notify::default(),
+            idle: Condvar::default(),
+            reports_unsynced: AtomicBool::default(),
+            level: AtomicU8::default(),
             room,
             snapshots,
             reading: Mutex::new(None),

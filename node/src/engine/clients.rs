@@ -19,7 +19,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::arena::Arena;
 use super::backlog::{Backlog, Stall};
-use super::connection::{Connection, READ_BYTES, ReadOutcome, State};
+use super::connection::{Connection, READ_BYTES, ReadOutcome, Reading, State};
 use super::input_claim::InputClaim;
 use super::io_threads::IoThreads;
 use super::requests::{Halt, request_all, resume};
@@ -315,7 +315,7 @@ impl Clients {
             let room = client.input.room(connection, client.needs, self.limits.command_bytes);
             room.map(|most| connection.read(arena, most))
         };
-        let Some((arrived, more)) = read else { return false };
+        let Some(Reading { outcome: arrived, may_have_more: more }) = read else { return false };
         match arrived {
             ReadOutcome::Nothing => (),
             ReadOutcome::InArena(start) => {

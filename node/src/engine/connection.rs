@@ -9,9 +9,9 @@ use driftless_core::SharedPart;
 use driftless_core::command::connection::Buffered;
 
 use super::arena::Arena;
+use super::byte_queue::{ByteQueue, Chunk};
 use super::io_threads::{IoThreads, Relay};
 use super::outgoing::Outgoing;
-use super::pieces::{Piece, Pieces};
 use super::stream::{Ending, Stream};
 use crate::inbox::{Inbox, ReadyWaker};
 use crate::memory::Claim;
@@ -40,7 +40,7 @@ enum Transport {
 pub(super) struct Connection {
     transport: Transport,
     /// Received bytes behind the unused ones.
-    ahead: Pieces<READ_BYTES>,
+    ahead: ByteQueue<READ_BYTES>,
     state: State,
     ready: Arc<ReadyWaker>,
     /// The same as a waker of the standard library.
@@ -92,12 +92,30 @@ pub(super) enum ReadOutcome {
     Lost,
 }
 
+/// The result of one read.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reading {
+    pub(super) outcome: ReadOutcome,
+    /// If not, the connection becomes ready again once more bytes arrive.
+    pub(super) may_have_more: bool,
+}
+
+impl Reading {
+    fn last(outcome: ReadOutcome) -> Self {
+        Self { outcome, may_have_more: false }
+    }
+
+    fn with_more(outcome: ReadOutcome) -> Self {
+        Self { outcome, may_have_more: true }
+    }
+}
+
 impl Connection {
     /// A connection that reports its readiness to `ready`.
     pub(super) fn new(stream: Stream, ready: Arc<ReadyWaker>) -> Self {
         Self {
             transport: Transport::Direct(stream),
-            ahead: Pieces::default(),
+            ahead: ByteQueue::default(),
             state: State::Open,
             waker: ready.clone().into(),
             ready,
@@ -263,19 +281,17 @@ impl Connection {
         }
     }
 
-    /// Reads once, about `most` bytes at most: into `arena`, or behind the unused bytes. Also
-    /// returns whether there may be more. If not, the connection becomes ready again once more
-    /// bytes arrive.
-    pub(super) fn read(&mut self, arena: &mut Arena, most: usize) -> (ReadOutcome, bool) {
-        if let Some(piece) = self.ahead.pop_within(usize::MAX) {
-            self.stored += piece.len() as u64;
-            self.unused.reserve_exact(piece.len());
-            arena.read_elsewhere(piece.len());
-            self.unused.extend_from_slice(&piece);
-            return (ReadOutcome::InUnused, true);
+    /// Reads once, about `most` bytes at most: into `arena`, or behind the unused bytes.
+    pub(super) fn read(&mut self, arena: &mut Arena, most: usize) -> Reading {
+        if let Some(chunk) = self.ahead.pop_within(usize::MAX) {
+            self.stored += chunk.len() as u64;
+            self.unused.reserve_exact(chunk.len());
+            arena.read_elsewhere(chunk.len());
+            self.unused.extend_from_slice(&chunk);
+            return Reading::with_more(ReadOutcome::InUnused);
         }
         if self.state == State::Unreadable {
-            return (ReadOutcome::Ended, false);
+            return Reading::last(ReadOutcome::Ended);
         }
         if let Transport::Relayed(relay) = &mut self.transport {
             relay.expect(if most == usize::MAX { 0 } else { most });
@@ -294,26 +310,26 @@ impl Connection {
     }
 
     /// Reads once, and keeps the bytes for later calls of [`Self::read`].
-    pub(super) fn read_ahead(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
+    pub(super) fn read_ahead(&mut self, arena: &mut Arena) -> Reading {
         if self.state == State::Unreadable {
-            return (ReadOutcome::Ended, false);
+            return Reading::last(ReadOutcome::Ended);
         }
         let room = arena.room(READ_BYTES);
         match self.transport.poll_read(&mut Context::from_waker(&self.waker), room) {
-            Poll::Pending => (ReadOutcome::Nothing, false),
-            Poll::Ready(Ok(0)) => (ReadOutcome::Ended, false),
-            Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
+            Poll::Pending => Reading::last(ReadOutcome::Nothing),
+            Poll::Ready(Ok(0)) => Reading::last(ReadOutcome::Ended),
+            Poll::Ready(Err(_)) => Reading::last(ReadOutcome::Lost),
             Poll::Ready(Ok(count)) => {
                 self.ahead.push(&room[..count]);
                 self.stored += count as u64;
                 arena.read_elsewhere(count);
                 self.received_behind += if self.outgoing.is_empty() { 0 } else { count };
-                (ReadOutcome::Ahead(count), true)
+                Reading::with_more(ReadOutcome::Ahead(count))
             }
         }
     }
 
-    fn read_stream(&mut self, arena: &mut Arena, most: usize) -> (ReadOutcome, bool) {
+    fn read_stream(&mut self, arena: &mut Arena, most: usize) -> Reading {
         let mut context = Context::from_waker(&self.waker);
         let carried = self.unused.len();
         let is_large = self.has_large_commands && most == usize::MAX;
@@ -330,16 +346,16 @@ impl Connection {
             arena.room(wanted.min(arena.free() - READ_BYTES)).split_at_mut(carried);
         let asked = room.len();
         match self.transport.poll_read(&mut context, room) {
-            Poll::Pending => (ReadOutcome::Nothing, false),
-            Poll::Ready(Ok(0)) => (ReadOutcome::Ended, false),
-            Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
+            Poll::Pending => Reading::last(ReadOutcome::Nothing),
+            Poll::Ready(Ok(0)) => Reading::last(ReadOutcome::Ended),
+            Poll::Ready(Err(_)) => Reading::last(ReadOutcome::Lost),
             Poll::Ready(Ok(count)) => {
                 // The start of a command joins its rest, which is cheaper than the other way round.
                 before.copy_from_slice(&self.unused);
                 self.unused.clear();
                 arena.advance(carried + count);
                 if count == asked {
-                    return (ReadOutcome::InArena(start), true);
+                    return Reading::with_more(ReadOutcome::InArena(start));
                 }
                 // The socket is empty. Another read registers the waker, usually without a system
                 // call.
@@ -351,7 +367,7 @@ impl Connection {
                     }
                     Poll::Ready(Err(_)) => true,
                 };
-                (ReadOutcome::InArena(start), more)
+                Reading { outcome: ReadOutcome::InArena(start), may_have_more: more }
             }
         }
     }
@@ -372,7 +388,7 @@ impl Connection {
         if bytes.len() < MOVED_AT_ONCE {
             return self.send(bytes);
         }
-        self.outgoing.push_whole(Piece::Own(std::mem::take(bytes)));
+        self.outgoing.push_whole(Chunk::Own(std::mem::take(bytes)));
         self.flush()
     }
 
@@ -387,7 +403,7 @@ impl Connection {
         let mut from = 0;
         for part in parts {
             self.outgoing.push(&own[from..part.at]);
-            self.outgoing.push_whole(Piece::Shared(part.bytes));
+            self.outgoing.push_whole(Chunk::Shared(part.bytes));
             from = part.at;
         }
         self.outgoing.push(&own[from..]);
@@ -439,7 +455,7 @@ fn read_behind(
     context: &mut Context<'_>,
     unused: &mut Vec<u8>,
     most: usize,
-) -> (ReadOutcome, bool) {
+) -> Reading {
     let start = unused.len();
     let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES / 2).min(most);
     if most < usize::MAX {
@@ -454,5 +470,5 @@ fn read_behind(
     };
     unused.truncate(start + filled);
     // The next read registers the waker. It follows in the next turn anyway.
-    (arrived, filled > 0)
+    Reading { outcome: arrived, may_have_more: filled > 0 }
 }

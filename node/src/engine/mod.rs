@@ -5,6 +5,7 @@ mod acceptor;
 mod arena;
 mod backlog;
 mod batching;
+mod byte_queue;
 mod clients;
 mod compression;
 mod connection;
@@ -14,7 +15,6 @@ mod io_threads;
 mod measure;
 mod outgoing;
 mod peers;
-mod pieces;
 mod rdb_transfer;
 mod recover;
 mod reporting;
@@ -38,7 +38,7 @@ use driftless_recording::{Input, Recorder};
 use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use io_threads::IoThreads;
-pub(crate) use recover::{explain, lost_file, recover_recorded};
+pub(crate) use recover::{RecoveryPlan, explain, lost_file, recover_recorded};
 pub use recover::{plant, recover};
 
 use crate::clock::Clock;
@@ -114,8 +114,8 @@ pub struct EngineParts {
 
 /// Drives an engine until it has to stop or its disk fails.
 pub async fn drive(parts: EngineParts) -> Result<(), NodeError> {
-    let (recorder, loss, threads) = Default::default();
-    Box::pin(drive_recorded(parts, recorder, loss, threads)).await
+    let loss = AcceptedLoss::default();
+    Box::pin(drive_recorded(parts, Recorder::default(), loss, IoThreads::default())).await
 }
 
 /// Like [`drive`], with the recorder that has seen the recovery, and with I/O threads.

@@ -3,21 +3,21 @@
 use std::io;
 use std::task::{Context, Poll, Waker};
 
-use super::pieces::{Piece, Pieces};
+use super::byte_queue::{ByteQueue, Chunk};
 use super::stream::Stream;
 
 /// Bytes that a connection sends at once, so that others are served too.
 pub(super) const SENT_AT_ONCE: usize = 1 << 20;
 /// Another thread frees more bytes than these.
 const FREED_AT_ONCE: usize = 32 << 20;
-/// Unsent bytes lie in pieces of this size.
-const PIECE_BYTES: usize = 64 << 10;
+/// Unsent bytes lie in chunks of this size.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// A queue of bytes to send.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
-    pieces: Pieces<PIECE_BYTES>,
-    /// Bytes of the first piece that are sent.
+    chunks: ByteQueue<CHUNK_BYTES>,
+    /// Bytes of the first chunk that are sent.
     offset: usize,
     /// What has moved on to an I/O thread, and waits there.
     relayed: Unsent,
@@ -56,8 +56,8 @@ impl Sent {
 impl Outgoing {
     #[inline]
     pub(super) fn unsent(&self) -> Unsent {
-        let bytes = self.pieces.len() - self.offset;
-        self.relayed.plus(Unsent { bytes, own_bytes: self.pieces.own_len() })
+        let bytes = self.chunks.len() - self.offset;
+        self.relayed.plus(Unsent { bytes, own_bytes: self.chunks.own_len() })
     }
 
     #[inline]
@@ -67,24 +67,24 @@ impl Outgoing {
 
     /// Whether the stream has refused bytes, and will report when it takes more.
     pub(super) fn is_blocked(&self) -> bool {
-        !self.pieces.is_empty()
+        !self.chunks.is_empty()
     }
 
     /// Adds a copy of bytes.
     pub(super) fn push(&mut self, bytes: &[u8]) {
-        self.pieces.push(bytes);
+        self.chunks.push(bytes);
     }
 
-    /// Adds a piece without a copy.
-    pub(super) fn push_whole(&mut self, piece: Piece) {
-        self.pieces.push_whole(piece);
+    /// Adds a chunk without a copy.
+    pub(super) fn push_whole(&mut self, chunk: Chunk) {
+        self.chunks.push_whole(chunk);
     }
 
-    /// Moves the pieces of `other` here. Returns whether it had any.
+    /// Moves the chunks of `other` here. Returns whether it had any.
     pub(super) fn append(&mut self, other: &mut Self) -> bool {
         assert_eq!(other.offset, 0, "only the last queue of a connection writes");
-        let has_any = !other.pieces.is_empty();
-        self.pieces.append(std::mem::take(&mut other.pieces));
+        let has_any = !other.chunks.is_empty();
+        self.chunks.append(std::mem::take(&mut other.chunks));
         has_any
     }
 
@@ -125,7 +125,7 @@ impl Outgoing {
         let mut context = Context::from_waker(waker);
         let mut left = SENT_AT_ONCE;
         let mut joined = Vec::new();
-        while let Some(bytes) = self.pieces.next(self.offset, &mut joined) {
+        while let Some(bytes) = self.chunks.next(self.offset, &mut joined) {
             if left == 0 {
                 waker.wake_by_ref();
                 return Ok(());
@@ -139,10 +139,10 @@ impl Outgoing {
             left -= count;
             self.offset += count;
             self.sent.bytes += count as u64;
-            while let Some(piece) = self.pieces.pop_within(self.offset) {
-                self.offset -= piece.len();
-                self.sent.shared_parts += usize::from(piece.is_shared());
-                free(piece.len(), piece);
+            while let Some(chunk) = self.chunks.pop_within(self.offset) {
+                self.offset -= chunk.len();
+                self.sent.shared_parts += usize::from(chunk.is_shared());
+                free(chunk.len(), chunk);
             }
         }
         stream.flush(&mut context)
@@ -151,7 +151,7 @@ impl Outgoing {
     /// Drops all waiting bytes.
     pub(super) fn discard(&mut self) {
         (self.offset, self.relayed) = Default::default();
-        free(self.pieces.len(), std::mem::take(&mut self.pieces));
+        free(self.chunks.len(), std::mem::take(&mut self.chunks));
     }
 }
 

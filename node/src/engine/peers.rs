@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::arena::Arena;
 use super::compression::{Deflater, Inflater};
-use super::connection::{Connection, READ_BYTES, ReadOutcome};
+use super::connection::{Connection, READ_BYTES, ReadOutcome, Reading};
 use super::stream::Stream;
 use crate::inbox::{ReadyQueue, Token};
 use crate::net;
@@ -55,13 +55,12 @@ enum Source {
 impl Peers {
     /// Connections whose buffers have `share` bytes.
     pub(super) fn new(share: usize, result_bytes: usize) -> Self {
-        let (by_node, arrived, resets, refusals) = Default::default();
         Self {
             most_unsent: share.saturating_add(result_bytes.max(BURST_BYTES)),
-            by_node,
-            arrived,
-            resets,
-            refusals,
+            by_node: BTreeMap::new(),
+            arrived: Vec::new(),
+            resets: Vec::new(),
+            refusals: Vec::new(),
         }
     }
 
@@ -119,7 +118,8 @@ impl Peers {
         if !arena.has_room(READ_BYTES) {
             return true;
         }
-        let (arrived, more) = peer.connection.read(arena, usize::MAX);
+        let Reading { outcome: arrived, may_have_more: more } =
+            peer.connection.read(arena, usize::MAX);
         peer.heard |= arrived != ReadOutcome::Nothing;
         match arrived {
             ReadOutcome::Nothing | ReadOutcome::Ahead(_) => (),

@@ -47,21 +47,43 @@ pub fn recover(
     clock: &mut Clock,
 ) -> Result<(Engine, Outputs), String> {
     let loading = Loading::new(config.engines.max(1));
-    let config = (config, ExtraConfig::default(), &AtomicUsize::new(0), &loading);
-    recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
+    let (first, me) = ring;
+    let plan = RecoveryPlan {
+        config,
+        extra: ExtraConfig::default(),
+        placement,
+        first,
+        me,
+        seed,
+        all_keys: &AtomicUsize::new(0),
+        loading: &loading,
+    };
+    recover_recorded(plan, disk, clock, &mut Recorder::default())
 }
 
-/// Like [`recover`], but with `extra`. Gives the recorder all that is read. The engines of a
-/// node add up the bytes of their keys in `all_keys`.
+/// What the recovery of an engine knows before it reads a file.
+pub(crate) struct RecoveryPlan<'a> {
+    pub(crate) config: EngineConfig,
+    pub(crate) extra: ExtraConfig,
+    pub(crate) placement: &'a Arc<Placement>,
+    /// The ring with which the cluster was founded.
+    pub(crate) first: Ring,
+    pub(crate) me: Member,
+    pub(crate) seed: Seed,
+    /// The engines of a node add up the bytes of their keys here.
+    pub(crate) all_keys: &'a AtomicUsize,
+    pub(crate) loading: &'a Loading,
+}
+
+/// Like [`recover`], and gives the recorder all that is read.
 pub(crate) fn recover_recorded(
-    (mut config, mut extra, all_keys, loading): (EngineConfig, ExtraConfig, &AtomicUsize, &Loading),
-    placement: &Arc<Placement>,
-    (first, me): (Ring, Member),
-    seed: Seed,
+    plan: RecoveryPlan<'_>,
     disk: &mut dyn Disk,
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
+    let RecoveryPlan { mut config, mut extra, placement, first, me, seed, all_keys, loading } =
+        plan;
     let listing = list(disk)?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;

@@ -108,8 +108,14 @@ impl Inbox {
     pub fn new() -> Arc<Self> {
         let ready_queue = Arc::new(ReadyQueue::default());
         let waker = ready_queue.waker(Token::Inbox);
-        let (notes, refusals, read, datagrams) = Default::default();
-        Arc::new(Self { notes, refusals, read, waker, ready_queue, datagrams })
+        Arc::new(Self {
+            notes: Mutex::default(),
+            refusals: Mutex::default(),
+            read: Mutex::default(),
+            waker,
+            ready_queue,
+            datagrams: AtomicU64::default(),
+        })
     }
 
     /// Leaves a note.

@@ -19,7 +19,7 @@ use super::lost_files::Repair;
 use super::{Node, config};
 use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
-use crate::engine::{EngineParts, IoThreads, drive_recorded, recover_recorded};
+use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive_recorded, recover_recorded};
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
@@ -174,18 +174,23 @@ impl StartingEngine {
         let mut loss = AcceptedLoss::read(&settings.own.data_dir, id);
         let mut extra = config::extra(&settings, &extras, budget);
         extra.salvages = loss.is_pending();
-        let config = (self.config, extra, &*self.all_keys, &status.loading);
         let mut clock = Clock::new();
-        let member = config::member(&settings, &extras);
-        let ring = (config::first_ring(&settings, &self.placement), member);
-        let placement = &self.placement;
+        let plan = RecoveryPlan {
+            config: self.config,
+            extra,
+            placement: &self.placement,
+            me: config::member(&settings, &extras),
+            first: config::first_ring(&settings, &self.placement),
+            seed: self.seed,
+            all_keys: &self.all_keys,
+            loading: &status.loading,
+        };
         let disk = self.disk.as_mut();
         let recorder = &mut self.recorder;
         let refusal =
             |problem| NodeError::Log { path: settings.own.data_dir.clone(), engine: id.0, problem };
         let (engine, outputs) =
-            recover_recorded(config, placement, ring, self.seed, disk, &mut clock, recorder)
-                .map_err(refusal)?;
+            recover_recorded(plan, disk, &mut clock, recorder).map_err(refusal)?;
         if settings.accept_loss {
             loss.accept(&outputs.events);
         } else {

@@ -157,7 +157,7 @@ fn write_drafts(sources: &Sources, mut settings: Settings) -> Result<(), NodeErr
     let mut drafts = Vec::new();
     for directory in directories {
         settings.node = directory.owner.node;
-        let draft = Draft::begin(directory, &settings, &placement);
+        let draft = StagedLogs::begin(directory, &settings, &placement);
         drafts.push(draft.map_err(cannot_write(&directory.path))?);
     }
     sources.each_partition(|choice, keys| {
@@ -181,9 +181,9 @@ fn write_drafts(sources: &Sources, mut settings: Settings) -> Result<(), NodeErr
 }
 
 /// The new log of each engine of a node.
-struct Draft(Vec<(Installation, Directory)>);
+struct StagedLogs(Vec<(Installation, Directory)>);
 
-impl Draft {
+impl StagedLogs {
     fn begin(old: &Stopped, settings: &Settings, placement: &Placement) -> io::Result<Self> {
         switch::discard(&old.path)?;
         let path = switch::draft_of(&old.path);

@@ -47,7 +47,7 @@ impl Folder {
 
     /// Removes all backups but the newest `keep`, and the first one of each of the last `days` days
     /// that have any. `latest` stays, whatever the clock said.
-    pub(super) fn prune(&self, (keep, days): (usize, usize), latest: &str) -> io::Result<()> {
+    pub(super) fn prune(&self, keep: usize, days: usize, latest: &str) -> io::Result<()> {
         let names: Vec<_> = self.backups()?.into_iter().map(|file| file.name).collect();
         let date = ..self.prefix.len() + DATE_BYTES;
         let by_day = names.chunk_by(|one, other| one[date] == other[date]);

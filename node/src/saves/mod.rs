@@ -140,8 +140,9 @@ impl Saver {
                 let folder = self.path.display();
                 let BackupFile { name, bytes, keys } = &file;
                 tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
-                let kept = (self.keep, self.keep_daily);
-                if let Err(error) = self.folder().and_then(|it| it.prune(kept, name)) {
+                let pruned =
+                    self.folder().and_then(|it| it.prune(self.keep, self.keep_daily, name));
+                if let Err(error) = pruned {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
                 self.saves.written += 1;

@@ -124,7 +124,9 @@ impl Replay {
 
     /// A client sends a command.
     pub fn sent(&mut self, at: Moment, sent: &SentCommand<'_>) {
-        let (mut buffer, mut bytes, mut operation) = Default::default();
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let mut operation = Vec::new();
         let args = ArgsBuffer::compose(&mut buffer, &mut bytes, sent.words);
         let Ok(spec) = command::resolve(&args) else { panic!("the workload sends known commands") };
         let words: Vec<Vec<u8>> = sent.words.iter().map(|word| word.to_vec()).collect();

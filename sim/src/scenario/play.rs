@@ -234,8 +234,10 @@ impl Runner<'_> {
     fn arrows(&mut self, arrows: &[Arrow]) -> Result<Links, String> {
         let mut links = Links::NONE;
         for Arrow { from, to, both } in arrows {
-            let (from, to) = (self.side(from, to)?, self.side(to, from)?);
-            let pairs = from.iter().flat_map(|from| to.iter().map(move |to| (*from, *to)));
+            let senders = self.side(from, to)?;
+            let receivers = self.side(to, from)?;
+            let pairs =
+                senders.iter().flat_map(|from| receivers.iter().map(move |to| (*from, *to)));
             for (from, to) in pairs.filter(|(from, to)| from != to) {
                 links.add(if *both { Links::both(from, to) } else { Links::one(from, to) });
             }

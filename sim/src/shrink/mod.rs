@@ -4,7 +4,7 @@
 //! the passes of `passes.rs` propose simpler ones. Each candidate is written, parsed and played as
 //! any scenario is, so the result is exactly what was tested.
 
-mod draft;
+mod candidate;
 pub(crate) mod failure;
 mod passes;
 
@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 
 use driftless_core::config::Bug;
 
-pub(crate) use draft::wrap;
+pub(crate) use candidate::wrap;
 
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
 use crate::run::Finding;
 use crate::scenario::{Attempt, attempt};
-use draft::{Draft, Faults, Step};
+use candidate::{Candidate, Faults, Step};
 use failure::Failure;
 
 /// How many simulation events shrinking plays, unless its caller wants another limit.
@@ -46,31 +46,31 @@ pub struct Shrunk {
 /// # Errors
 /// If the run does not fail, or fails without its planted bug too.
 pub fn shrink(options: &Options, events: u64) -> Result<Shrunk, String> {
-    let whole = Draft::of_run(options);
+    let whole = Candidate::of_run(options);
     let played = attempt(&whole.text(), options.bug).map_err(|error| error.to_string())?;
     let Some(finding) = played.finding.clone() else { return Err("the run does not fail".into()) };
     let mut shrinker = Shrinker {
         bug: options.bug,
-        best: Best { draft: whole, finding, generated: Vec::new() },
+        best: Best { candidate: whole, finding, generated: Vec::new() },
         rejected: BTreeSet::new(),
         is_careful: false,
         runs: 1,
         events_left: events,
     };
-    shrinker.accept(shrinker.best.draft.clone(), played.clone());
-    if !shrinker.passes_without_bug(&shrinker.best.draft.text()) {
+    shrinker.accept(shrinker.best.candidate.clone(), played.clone());
+    if !shrinker.passes_without_bug(&shrinker.best.candidate.text()) {
         return Err("the run fails without the planted bug too".into());
     }
     shrinker.pass(|shrinker| {
-        let stated = shrinker.best.draft.with_steps(played.emitted.clone());
-        shrinker.tries(Draft { faults: Faults::Background, ..stated });
+        let stated = shrinker.best.candidate.with_steps(played.emitted.clone());
+        shrinker.tries(Candidate { faults: Faults::Background, ..stated });
     });
     for pass in passes::ALL {
         shrinker.pass(pass);
     }
-    let Best { draft, finding, .. } = shrinker.best;
+    let Best { candidate, finding, .. } = shrinker.best;
     Ok(Shrunk {
-        text: draft.text(),
+        text: candidate.text(),
         finding,
         runs: shrinker.runs,
         is_cut_short: shrinker.events_left == 0,
@@ -80,7 +80,7 @@ pub fn shrink(options: &Options, events: u64) -> Result<Shrunk, String> {
 /// The simplest scenario so far.
 #[derive(Clone, Debug)]
 struct Best {
-    draft: Draft,
+    candidate: Candidate,
     finding: Finding,
     /// The commands of its generated clients.
     generated: Vec<Step>,
@@ -104,8 +104,8 @@ impl Shrinker {
     fn pass(&mut self, pass: impl Fn(&mut Self)) {
         let before = self.best.clone();
         pass(self);
-        let text = self.best.draft.text();
-        if !self.is_careful && text != before.draft.text() && !self.passes_without_bug(&text) {
+        let text = self.best.candidate.text();
+        if !self.is_careful && text != before.candidate.text() && !self.passes_without_bug(&text) {
             self.best = before;
             self.is_careful = true;
             pass(self);
@@ -113,12 +113,12 @@ impl Shrinker {
     }
 
     /// Plays a candidate, which becomes the best one if it fails as that does.
-    fn tries(&mut self, draft: Draft) -> bool {
-        let text = draft.text();
-        if text == self.best.draft.text() {
+    fn tries(&mut self, candidate: Candidate) -> bool {
+        let text = candidate.text();
+        if text == self.best.candidate.text() {
             return true;
         }
-        let mut relations = self.best.draft.relations().into_iter().zip(draft.relations());
+        let mut relations = self.best.candidate.relations().into_iter().zip(candidate.relations());
         let breaks_relation = relations.any(|(held, holds)| held && !holds);
         if self.events_left == 0 || breaks_relation || self.rejected.contains(&text) {
             return false;
@@ -130,7 +130,7 @@ impl Shrinker {
             && is_wanted(&played, &self.best.finding)
             && (!self.is_careful || self.passes_without_bug(&text))
         {
-            self.accept(draft, played);
+            self.accept(candidate, played);
             return true;
         }
         self.rejected.insert(text);
@@ -138,17 +138,17 @@ impl Shrinker {
     }
 
     /// Keeps a candidate, without the steps and phases behind its violation.
-    fn accept(&mut self, mut draft: Draft, played: Attempt) {
-        if played.took < draft.end {
-            draft.steps.retain(|(at, _)| *at <= played.took);
-            draft.end = draft.end.min((played.took + SLACK).next_multiple_of(SECOND));
-            draft.finishes = false;
-            if played.took < draft.begin {
-                draft.faults = Faults::None;
+    fn accept(&mut self, mut candidate: Candidate, played: Attempt) {
+        if played.took < candidate.end {
+            candidate.steps.retain(|(at, _)| *at <= played.took);
+            candidate.end = candidate.end.min((played.took + SLACK).next_multiple_of(SECOND));
+            candidate.finishes = false;
+            if played.took < candidate.begin {
+                candidate.faults = Faults::None;
             }
         }
         let finding = played.finding.expect("only a candidate that fails is accepted");
-        self.best = Best { draft, finding, generated: played.generated };
+        self.best = Best { candidate, finding, generated: played.generated };
     }
 
     fn passes_without_bug(&mut self, text: &str) -> bool {
@@ -175,10 +175,11 @@ mod tests {
     fn the_actions_of_a_seed_repeat_its_run() {
         for options in (0..by_volume(3, 12)).map(draw) {
             let seed = options.seed;
-            let drawn = Draft::of_run(&options);
+            let drawn = Candidate::of_run(&options);
             let played = attempt(&drawn.text(), Bug::None).expect("it parses");
             assert_eq!(played.hash, run(options).hash, "seed {seed}");
-            let stated = Draft { faults: Faults::Background, ..drawn.with_steps(played.emitted) };
+            let stated =
+                Candidate { faults: Faults::Background, ..drawn.with_steps(played.emitted) };
             let again = attempt(&stated.text(), Bug::None).expect("it parses");
             assert_eq!(again.hash, played.hash, "seed {seed}:\n{}", stated.text());
         }

@@ -2,7 +2,7 @@
 //! knows a particular setting or workload: they work on the table of settings.
 
 use super::Shrinker;
-use super::draft::{Draft, Faults, Step};
+use super::candidate::{Candidate, Faults, Step};
 use crate::fault::Fault;
 use crate::options::Workload;
 use crate::queue::{MS, SECOND, Time};
@@ -41,13 +41,13 @@ const GAP: Time = 200 * MS;
 
 /// Leaves out the last phases, or begins them sooner.
 fn end_sooner(shrinker: &mut Shrinker) {
-    let best = shrinker.best.draft.clone();
+    let best = shrinker.best.candidate.clone();
     if best.finishes {
-        shrinker.tries(Draft { finishes: false, ..best.clone() });
+        shrinker.tries(Candidate { finishes: false, ..best.clone() });
     }
     for end in (0..).map(|doublings| best.begin + (SECOND / 2) * (1 << doublings)) {
-        let best = &shrinker.best.draft;
-        if end >= best.end || shrinker.tries(Draft { end, ..best.clone() }) {
+        let best = &shrinker.best.candidate;
+        if end >= best.end || shrinker.tries(Candidate { end, ..best.clone() }) {
             return;
         }
     }
@@ -58,23 +58,23 @@ fn remove_steps(shrinker: &mut Shrinker) {
 }
 
 fn remove_parts_of_steps(shrinker: &mut Shrinker, most_parts: usize) {
-    let best = &shrinker.best.draft;
+    let best = &shrinker.best.candidate;
     let steps = best.steps.iter().filter(|(at, _)| *at < best.end).cloned().collect();
     reduce(shrinker, steps, most_parts, |best, steps| best.with_steps(steps.to_vec()));
 }
 
 /// Removes the faults that no step states.
 fn remove_other_faults(shrinker: &mut Shrinker) {
-    let options = &shrinker.best.draft.options;
+    let options = &shrinker.best.candidate.options;
     let possible = Fault::ALL.into_iter().filter(|fault| options.may(*fault)).collect();
     reduce(shrinker, possible, usize::MAX, |best, possible| {
-        let mut draft = best.clone();
+        let mut candidate = best.clone();
         for fault in Fault::ALL.into_iter().filter(|fault| !possible.contains(fault)) {
-            draft.options.faults.weights[fault as usize] = 0;
+            candidate.options.faults.weights[fault as usize] = 0;
         }
-        draft
+        candidate
     });
-    shrinker.tries(Draft { faults: Faults::None, ..shrinker.best.draft.clone() });
+    shrinker.tries(Candidate { faults: Faults::None, ..shrinker.best.candidate.clone() });
 }
 
 /// Moves settings back to their defaults. That also removes whole kinds of clients.
@@ -83,26 +83,26 @@ fn remove_settings(shrinker: &mut Shrinker) {
 }
 
 fn remove_parts_of_settings(shrinker: &mut Shrinker, most_parts: usize) {
-    let settings = settings::changed(&shrinker.best.draft.options);
-    reduce(shrinker, settings, most_parts, Draft::with_settings);
+    let settings = settings::changed(&shrinker.best.candidate.options);
+    reduce(shrinker, settings, most_parts, Candidate::with_settings);
 }
 
 /// Removes nodes, clients, partitions and whatever else a small number counts.
 fn lower_counts(shrinker: &mut Shrinker) {
-    let counts = |draft: &Draft| {
-        let mut settings = settings::changed(&draft.options);
+    let counts = |candidate: &Candidate| {
+        let mut settings = settings::changed(&candidate.options);
         settings.retain(|it| it.name != "nodes" && it.name != "seed");
-        let value = draft.options.nodes.to_string();
+        let value = candidate.options.nodes.to_string();
         settings.insert(0, Setting { name: "nodes", value, is_of_workload: false });
         settings
     };
-    for Setting { name, value, .. } in counts(&shrinker.best.draft) {
+    for Setting { name, value, .. } in counts(&shrinker.best.candidate) {
         let count = value.parse().ok().filter(|count| *count <= HIGHEST_COUNT);
         for lower in 1..count.unwrap_or(0) {
-            let mut settings = counts(&shrinker.best.draft);
+            let mut settings = counts(&shrinker.best.candidate);
             let Some(setting) = settings.iter_mut().find(|it| it.name == name) else { break };
             setting.value = lower.to_string();
-            if shrinker.tries(shrinker.best.draft.with_settings(&settings)) {
+            if shrinker.tries(shrinker.best.candidate.with_settings(&settings)) {
                 break;
             }
         }
@@ -112,12 +112,13 @@ fn lower_counts(shrinker: &mut Shrinker) {
 /// Replaces the generated clients by the few of their commands that matter.
 fn state_commands(shrinker: &mut Shrinker) {
     let before = shrinker.best.clone();
-    let mut draft = before.draft.clone();
-    draft.options.workload = Workload::none();
-    let with =
-        |best: &Draft, commands: &[Step]| best.with_steps([&before.draft.steps, commands].concat());
+    let mut candidate = before.candidate.clone();
+    candidate.options.workload = Workload::none();
+    let with = |best: &Candidate, commands: &[Step]| {
+        best.with_steps([&before.candidate.steps, commands].concat())
+    };
     let commands: Vec<_> = before.generated.iter().map(with_short_words).collect();
-    if commands.is_empty() || !shrinker.tries(with(&draft, &commands)) {
+    if commands.is_empty() || !shrinker.tries(with(&candidate, &commands)) {
         return;
     }
     if reduce(shrinker, commands, 3 * MOST_COMMANDS, with) > MOST_COMMANDS {
@@ -146,15 +147,16 @@ fn with_short_words((at, action): &Step) -> Step {
 
 /// Shortens the times in which no step happens.
 fn close_gaps(shrinker: &mut Shrinker) {
-    for next in 0..shrinker.best.draft.steps.len() {
-        let mut draft = shrinker.best.draft.clone();
-        let Some(&(at, _)) = draft.steps.get(next) else { return };
-        let last = next.checked_sub(1).map_or(0, |last| draft.steps[last].0).max(draft.begin);
+    for next in 0..shrinker.best.candidate.steps.len() {
+        let mut candidate = shrinker.best.candidate.clone();
+        let Some(&(at, _)) = candidate.steps.get(next) else { return };
+        let last =
+            next.checked_sub(1).map_or(0, |last| candidate.steps[last].0).max(candidate.begin);
         if at > last + 2 * GAP {
             let saved = at - last - GAP;
-            draft.steps[next..].iter_mut().for_each(|(at, _)| *at -= saved);
-            draft.end = (draft.end.max(at) - saved).next_multiple_of(GAP);
-            shrinker.tries(draft);
+            candidate.steps[next..].iter_mut().for_each(|(at, _)| *at -= saved);
+            candidate.end = (candidate.end.max(at) - saved).next_multiple_of(GAP);
+            shrinker.tries(candidate);
         }
     }
 }
@@ -166,15 +168,15 @@ fn round_times(shrinker: &mut Shrinker) {
             *at = at.next_multiple_of(unit);
             action.lasts().into_iter().for_each(|span| *span = span.next_multiple_of(unit));
         };
-        let mut steps = shrinker.best.draft.steps.clone();
+        let mut steps = shrinker.best.candidate.steps.clone();
         steps.iter_mut().for_each(round);
-        if shrinker.tries(shrinker.best.draft.with_steps(steps)) {
+        if shrinker.tries(shrinker.best.candidate.with_steps(steps)) {
             continue;
         }
-        for one in (0..shrinker.best.draft.steps.len()).rev() {
-            let mut steps = shrinker.best.draft.steps.clone();
+        for one in (0..shrinker.best.candidate.steps.len()).rev() {
+            let mut steps = shrinker.best.candidate.steps.clone();
             steps.get_mut(one).map(round);
-            shrinker.tries(shrinker.best.draft.with_steps(steps));
+            shrinker.tries(shrinker.best.candidate.with_steps(steps));
         }
     }
 }
@@ -186,7 +188,7 @@ fn reduce<T: Clone>(
     shrinker: &mut Shrinker,
     mut items: Vec<T>,
     most_parts: usize,
-    with: impl Fn(&Draft, &[T]) -> Draft,
+    with: impl Fn(&Candidate, &[T]) -> Candidate,
 ) -> usize {
     let mut part = items.len();
     while part > 0 && items.len() / part <= most_parts {
@@ -194,7 +196,7 @@ fn reduce<T: Clone>(
         while end > 0 {
             let start = end.saturating_sub(part);
             let rest = [&items[..start], &items[end..]].concat();
-            if shrinker.tries(with(&shrinker.best.draft, &rest)) {
+            if shrinker.tries(with(&shrinker.best.candidate, &rest)) {
                 items = rest;
             }
             end = start;

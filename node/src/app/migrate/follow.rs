@@ -15,16 +15,16 @@
 //! 6. Without `--resync`, a flush or a snapshot deletes keys only while the [`marker`] shows that
 //!    no other client has written. The exception is a target that cannot keep a marker.
 //!
-//! For each shard, a [`feed`] thread receives into a [`spool`] on disk, so that the source need
+//! For each shard, a [`receiver`] thread receives into a [`spool`] on disk, so that the source need
 //! not buffer for a slow target. One thread [applies](applier) all spools to the [`target`]. A
 //! source without a stream is followed by [`scan`], through the same transactions.
 
 mod applier;
 mod copies;
-mod feed;
 mod finish;
 mod marker;
 mod nodes;
+mod receiver;
 mod scan;
 mod spool;
 mod start;

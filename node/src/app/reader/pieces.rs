@@ -39,7 +39,7 @@ impl From<io::Error> for Stop {
 }
 
 /// One read of one key. It notices only those changes that leave it without a valid payload.
-pub(super) struct Pieces<'a> {
+pub(super) struct PagedRead<'a> {
     connection: &'a mut Connection,
     budget: &'a mut Budget,
     key: &'a [u8],
@@ -47,7 +47,7 @@ pub(super) struct Pieces<'a> {
     step: usize,
 }
 
-impl<'a> Pieces<'a> {
+impl<'a> PagedRead<'a> {
     pub(super) fn new(
         connection: &'a mut Connection,
         budget: &'a mut Budget,

@@ -8,13 +8,13 @@ use driftless_core::rdb::{
     Consumer, ConsumerGroup, Form, Payload, Pending, StreamId, StreamState, StreamWriter,
 };
 
-use super::pieces::{Pieces, Stop, payload, unchanged};
+use super::pieces::{PagedRead, Stop, payload, unchanged};
 use super::sizes::count;
 use super::{Value, now};
 use crate::app::resp::{Answer, unexpected};
 
 /// The payload of a stream that has `length` entries.
-pub(super) fn read(pieces: &mut Pieces<'_>, length: usize) -> Result<Vec<u8>, Stop> {
+pub(super) fn read(pieces: &mut PagedRead<'_>, length: usize) -> Result<Vec<u8>, Stop> {
     let info = pieces.ask("XINFO STREAM", &[b"FULL", b"COUNT", b"1"])?;
     let info = Fields(&info);
     let mut writer = StreamWriter::default();
@@ -53,7 +53,7 @@ pub(super) fn is_stream(value: &Value) -> bool {
 }
 
 fn add_group<'a>(
-    pieces: &mut Pieces<'_>,
+    pieces: &mut PagedRead<'_>,
     group: Fields<'a>,
     writer: &mut StreamWriter<'a>,
 ) -> Result<(), Stop> {
@@ -76,7 +76,7 @@ fn add_group<'a>(
 }
 
 fn pending(
-    pieces: &mut Pieces<'_>,
+    pieces: &mut PagedRead<'_>,
     group: &[u8],
     consumer: &[u8],
     length: u64,

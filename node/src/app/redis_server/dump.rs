@@ -28,14 +28,14 @@ const ASIDE: &str = "before-driftless";
 
 /// A complete dump that does not have its name yet. Dropping it removes its file.
 #[derive(Debug)]
-pub(super) struct Draft {
+pub(super) struct TempDump {
     path: PathBuf,
     target: PathBuf,
     /// The version that its reader must know.
     needs: Version,
 }
 
-impl Draft {
+impl TempDump {
     /// Writes the keys of this moment.
     pub(super) fn write(files: &RedisFiles, node: &mut Connection) -> io::Result<Self> {
         if files.names.dbfilename.is_empty() {
@@ -103,7 +103,7 @@ impl Draft {
     }
 }
 
-impl Drop for Draft {
+impl Drop for TempDump {
     fn drop(&mut self) {
         // A published draft has no file under this name.
         _ = fs::remove_file(&self.path);

@@ -13,7 +13,7 @@ use rustix::fs::Mode;
 use rustix::process::umask;
 
 use super::config::Config;
-use super::dump::{self, Draft};
+use super::dump::{self, TempDump};
 use super::folder::{Folder, Known};
 use super::redis_files::RedisFiles;
 use super::scratch::Scratch;
@@ -153,7 +153,7 @@ impl RedisHost {
     }
 
     fn write_dump(&self, node: &dyn Running) -> io::Result<()> {
-        let draft = Draft::write(&self.files, &mut connect(node)?)?;
+        let draft = TempDump::write(&self.files, &mut connect(node)?)?;
         let digest = draft.digest()?;
         let publish = || draft.publish(self.dump_mode);
         match &mut *self.storage() {

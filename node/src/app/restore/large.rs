@@ -63,7 +63,7 @@ fn draft_name(name: &[u8], partitioning: &Partitioning) -> io::Result<Vec<u8>> {
 fn build(connection: &mut Connection, draft: &[u8], key: &OldKey) -> io::Result<()> {
     let most = batch_bytes(request_limit(connection)?);
     let mut bitmaps = LargeKeys::new(key.keyspace);
-    let mut draft = Draft { name: draft, has_begun: false, writes: Vec::new(), bytes: 0 };
+    let mut draft = TempKey { name: draft, has_begun: false, writes: Vec::new(), bytes: 0 };
     each_part(draft.name, &key.payload, |part| {
         let bytes: usize = part.iter().map(|word| word.len()).sum();
         if draft.bytes + bytes > most || draft.writes.len() >= MOST_WRITES {
@@ -77,14 +77,14 @@ fn build(connection: &mut Connection, draft: &[u8], key: &OldKey) -> io::Result<
 }
 
 /// A key under its temporary name, and the writes that wait for the next transaction.
-struct Draft<'a> {
+struct TempKey<'a> {
     name: &'a [u8],
     has_begun: bool,
     writes: Vec<Words>,
     bytes: usize,
 }
 
-impl Draft<'_> {
+impl TempKey<'_> {
     fn extend(&mut self, connection: &mut Connection) -> io::Result<()> {
         let mut commands = vec![vec![b"EXISTS".as_slice(), self.name]];
         commands.extend(self.writes.iter().map(borrowed));

@@ -78,7 +78,7 @@ async fn a_thread_reads_only_as_much_as_the_share_for_input_allows() {
             engine.wait(&connection).await;
             let before = arena.len();
             let claimed = engine.held() - held_by_others;
-            while connection.read(&mut arena, usize::MAX).0 != ReadOutcome::Nothing {}
+            while connection.read(&mut arena, usize::MAX).outcome != ReadOutcome::Nothing {}
             assert!(arena.len() - before <= claimed.clamp(MODEST_BYTES, ahead));
         }
         assert_eq!((arena.bytes(), engine.held()), (&sent[..], held_by_others));

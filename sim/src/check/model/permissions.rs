@@ -141,13 +141,20 @@ impl Rules {
     }
 
     /// One pattern must give all the access that a key needs.
-    fn has_key(&self, name: &[u8], (reads, writes): (bool, bool)) -> bool {
+    fn has_key(&self, name: &[u8], Needs { reads, writes }: Needs) -> bool {
         self.readable.iter().chain(&self.writable).any(|pattern| {
             is_match(pattern.as_bytes(), name)
                 && (!reads || self.readable.contains(pattern))
                 && (!writes || self.writable.contains(pattern))
         })
     }
+}
+
+/// The access to one key that a command needs.
+#[derive(Clone, Copy)]
+struct Needs {
+    reads: bool,
+    writes: bool,
 }
 
 /// Whether the name of a category, a command or a subcommand covers a row.
@@ -160,12 +167,18 @@ fn covers(name: &str, spec: &Spec) -> bool {
 }
 
 /// Whether a command needs to read a key, and whether to write it.
-fn needs(spec: &Spec, key: &KeySpec, words: &[Bytes]) -> (bool, bool) {
+fn needs(spec: &Spec, key: &KeySpec, words: &[Bytes]) -> Needs {
     let has = |flags| key.access & flags != 0;
     match spec.name {
-        "set" => (words[3..].iter().any(|word| word.eq_ignore_ascii_case(b"GET")), true),
-        "bitfield" => (true, !only_gets(&words[2..])),
-        _ => (has(access::ACCESS), has(access::INSERT | access::UPDATE | access::DELETE)),
+        "set" => Needs {
+            reads: words[3..].iter().any(|word| word.eq_ignore_ascii_case(b"GET")),
+            writes: true,
+        },
+        "bitfield" => Needs { reads: true, writes: !only_gets(&words[2..]) },
+        _ => Needs {
+            reads: has(access::ACCESS),
+            writes: has(access::INSERT | access::UPDATE | access::DELETE),
+        },
     }
 }
 

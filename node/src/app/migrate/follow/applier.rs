@@ -16,7 +16,7 @@ use super::spool::{Item, Spool};
 use super::start::Beginning;
 use super::target::Target;
 use super::write::{Batch, Cost, Step, Write, cannot_apply, with_absolute_ttl};
-use super::{Copier, IDLE, copies, feed};
+use super::{Copier, IDLE, copies, receiver};
 use crate::app::cli::progress::{Progress, Unit};
 use crate::app::migrate::checkpoint::{Checkpoint, Position};
 use crate::app::migrate::is_transient;
@@ -36,7 +36,7 @@ pub(super) struct Applier {
     shard: Shard,
     at: usize,
     spool: Arc<Spool>,
-    /// Where its feed began.
+    /// Where its receiver began.
     first_position: Option<Position>,
     /// What was taken from the spool before the target was taken over.
     pending: Option<Item>,
@@ -132,7 +132,7 @@ impl Applier {
             beginning,
             writes: 0,
         };
-        spawn(move || feed::run(&shard, position, &spool));
+        spawn(move || receiver::run(&shard, position, &spool));
         Ok(applier)
     }
 

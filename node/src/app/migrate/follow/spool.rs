@@ -59,8 +59,8 @@ pub(super) struct Status {
 impl Spool {
     /// Fails if the folder takes no files.
     pub(super) fn new(folder: &Path) -> io::Result<Self> {
-        let (queue, status) = Default::default();
-        let spool = Self { folder: folder.to_owned(), queue, status };
+        let spool =
+            Self { folder: folder.to_owned(), queue: Mutex::default(), status: Mutex::default() };
         spool.create().map(|_| spool)
     }
 

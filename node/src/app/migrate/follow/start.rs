@@ -9,7 +9,7 @@ use super::applier::Applier;
 use super::marker::Marker;
 use super::scan::Scanner;
 use super::target::Target;
-use super::{Copier, Follow, RESYNC, feed};
+use super::{Copier, Follow, RESYNC, receiver};
 use crate::app::migrate::checkpoint::Checkpoint;
 use crate::app::migrate::source::Source;
 
@@ -58,7 +58,7 @@ impl<'a> Start<'a> {
             return self.scanners(target);
         }
         let refusal = match self.appliers(target) {
-            Err(error) if feed::is_refusal(&error) => error,
+            Err(error) if receiver::is_refusal(&error) => error,
             outcome => return outcome,
         };
         if self.beginning == Beginning::Resumed {
@@ -123,7 +123,7 @@ impl<'a> Start<'a> {
                 *applier = start(at, taken)?;
             }
         }
-        feed::announce(self.source);
+        receiver::announce(self.source);
         Ok(appliers.into_iter().map(|it| Box::new(it) as _).collect())
     }
 

@@ -296,7 +296,8 @@ fn exec(connection: &mut Connection, writes: &[Write], json: &[u8]) -> io::Resul
     let numbers: Words = (0..KEYSPACES).map(|it| it.to_string().into_bytes()).collect();
     let key = KEY.as_bytes();
     let mut selected = 0;
-    let (mut commands, mut places): (Vec<Vec<&[u8]>>, Vec<usize>) = Default::default();
+    let mut commands: Vec<Vec<&[u8]>> = Vec::new();
+    let mut places: Vec<usize> = Vec::new();
     if writes.iter().any(|it| it.words[0].eq_ignore_ascii_case(b"SWAPDB")) {
         commands.push(vec![b"DEL", key]);
     }

@@ -13,7 +13,7 @@ use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::Channel;
 
-use super::load::{Door, Load, Piece, pieces};
+use super::load::{Chunk, Door, Load, chunks};
 use crate::harness::round::Doors;
 
 /// Small socket buffers leave the bytes with the node, rather than with the kernel.
@@ -55,9 +55,9 @@ async fn send(load: Load, address: SocketAddr) -> io::Result<()> {
     let mut output = BufWriter::new(output);
     let opening = door.encode(&opening);
     let request = door.encode(&request);
-    for pieces in std::iter::once(&opening).chain(std::iter::repeat_n(&request, times)) {
-        for piece in pieces {
-            output.write_all(&piece.bytes()).await?;
+    for chunks in std::iter::once(&opening).chain(std::iter::repeat_n(&request, times)) {
+        for chunk in chunks {
+            output.write_all(&chunk.bytes()).await?;
         }
     }
     output.flush().await?;
@@ -78,7 +78,7 @@ async fn call(Load { opening, request, times, reads, .. }: Load, address: Socket
                 let _unread = client.watch(WatchRequest { keys, after: Vec::new() }).await;
                 return pending().await;
             }
-            let expand = |word| pieces(word).iter().map(Piece::bytes).collect::<Vec<_>>().concat();
+            let expand = |word| chunks(word).iter().map(Chunk::bytes).collect::<Vec<_>>().concat();
             let arguments = command.iter().map(Vec::as_slice).map(expand).collect();
             drop(client.call(CallRequest { arguments }).await);
         });

@@ -52,12 +52,12 @@ impl Door {
     }
 
     /// The bytes of some commands.
-    pub(super) fn encode(self, commands: &[Command]) -> Vec<Piece> {
+    pub(super) fn encode(self, commands: &[Command]) -> Vec<Chunk> {
         let mut all = Vec::new();
         for command in commands {
             match self {
                 Self::HttpCommand => put_post(command, &mut all),
-                _ if self.is_raw() => all.extend(pieces(&command.concat())),
+                _ if self.is_raw() => all.extend(chunks(&command.concat())),
                 _ => put_resp(command, &mut all),
             }
         }
@@ -79,14 +79,14 @@ pub(super) struct Load {
 
 /// A part of a request. All clients share the filler.
 #[derive(Debug)]
-pub(super) enum Piece {
+pub(super) enum Chunk {
     Text(Vec<u8>),
     Filler(usize),
     /// The next of this many names.
     Name(u64),
 }
 
-impl Piece {
+impl Chunk {
     pub(super) fn bytes(&self) -> Cow<'_, [u8]> {
         static FILLER: LazyLock<Vec<u8>> = LazyLock::new(|| vec![b'x'; 16 << 20]);
         static NAMES: AtomicU64 = AtomicU64::new(0);
@@ -107,34 +107,34 @@ pub(super) fn filler(kilobytes: usize) -> String {
 }
 
 /// Splits a word at its marks. A word that is no text has none.
-pub(super) fn pieces(word: &[u8]) -> Vec<Piece> {
-    let Ok(mut rest) = str::from_utf8(word) else { return vec![Piece::Text(word.into())] };
+pub(super) fn chunks(word: &[u8]) -> Vec<Chunk> {
+    let Ok(mut rest) = str::from_utf8(word) else { return vec![Chunk::Text(word.into())] };
     let mut all = Vec::new();
     while let Some((text, marked)) = rest.split_once('«') {
         let size;
         (size, rest) = marked.split_once('»').expect("a mark ends");
-        let name = Piece::Name(if size == "%" { RECURRING_NAMES } else { u64::MAX });
-        let mark = size.parse().map_or(name, |size: usize| Piece::Filler(size << 10));
-        all.extend([Piece::Text(text.into()), mark]);
+        let name = Chunk::Name(if size == "%" { RECURRING_NAMES } else { u64::MAX });
+        let mark = size.parse().map_or(name, |size: usize| Chunk::Filler(size << 10));
+        all.extend([Chunk::Text(text.into()), mark]);
     }
-    all.push(Piece::Text(rest.into()));
+    all.push(Chunk::Text(rest.into()));
     all
 }
 
-fn length(pieces: &[Piece]) -> usize {
-    pieces.iter().map(|piece| piece.bytes().len()).sum()
+fn length(chunks: &[Chunk]) -> usize {
+    chunks.iter().map(|chunk| chunk.bytes().len()).sum()
 }
 
-fn put_resp(command: &Command, all: &mut Vec<Piece>) {
-    all.push(Piece::Text(format!("*{}\r\n", command.len()).into()));
-    for word in command.iter().map(|word| pieces(word)) {
-        all.push(Piece::Text(format!("${}\r\n", length(&word)).into()));
+fn put_resp(command: &Command, all: &mut Vec<Chunk>) {
+    all.push(Chunk::Text(format!("*{}\r\n", command.len()).into()));
+    for word in command.iter().map(|word| chunks(word)) {
+        all.push(Chunk::Text(format!("${}\r\n", length(&word)).into()));
         all.extend(word);
-        all.push(Piece::Text("\r\n".into()));
+        all.push(Chunk::Text("\r\n".into()));
     }
 }
 
-fn put_post(command: &Command, all: &mut Vec<Piece>) {
+fn put_post(command: &Command, all: &mut Vec<Chunk>) {
     let json = |word: &Vec<u8>| {
         let percent = word.iter().fold(String::new(), |mut text, byte| {
             _ = write!(text, "%{byte:02X}");
@@ -143,8 +143,8 @@ fn put_post(command: &Command, all: &mut Vec<Piece>) {
         str::from_utf8(word).map_or_else(|_| serde_json::json!({ "percent": percent }), Into::into)
     };
     let body: serde_json::Value = command.iter().map(json).collect();
-    let body = pieces(body.to_string().as_bytes());
+    let body = chunks(body.to_string().as_bytes());
     let head = "POST /command HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json";
-    all.push(Piece::Text(format!("{head}\r\ncontent-length: {}\r\n\r\n", length(&body)).into()));
+    all.push(Chunk::Text(format!("{head}\r\ncontent-length: {}\r\n\r\n", length(&body)).into()));
     all.extend(body);
 }

@@ -1,26 +1,26 @@
-//! A queue of bytes in pieces, so that it never moves them and holds little more than their length.
+//! A queue of bytes in chunks, so that it never moves them and holds little more than their length.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// Bytes in pieces of at most `MOST` bytes, except those that were added whole or are shared.
+/// Bytes in chunks of at most `MOST` bytes, except those that were added whole or are shared.
 #[derive(Debug, Default)]
-pub(super) struct Pieces<const MOST: usize> {
-    queue: VecDeque<Piece>,
+pub(super) struct ByteQueue<const MOST: usize> {
+    queue: VecDeque<Chunk>,
     len: usize,
     /// The part of `len` that is shared.
     shared: usize,
 }
 
 #[derive(Debug)]
-pub(super) enum Piece {
+pub(super) enum Chunk {
     Own(Vec<u8>),
     /// Other queues may have the same bytes.
     Shared(Arc<Vec<u8>>),
 }
 
-impl<const MOST: usize> Pieces<MOST> {
+impl<const MOST: usize> ByteQueue<MOST> {
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -34,40 +34,40 @@ impl<const MOST: usize> Pieces<MOST> {
         self.len == 0
     }
 
-    /// Adds a copy of bytes. Few of them join the last piece.
+    /// Adds a copy of bytes. Few of them join the last chunk.
     pub(super) fn push(&mut self, bytes: &[u8]) {
         self.len += bytes.len();
         match self.queue.back_mut() {
-            Some(Piece::Own(last)) if last.len() + bytes.len() <= MOST => {
+            Some(Chunk::Own(last)) if last.len() + bytes.len() <= MOST => {
                 last.reserve_exact((last.len() + bytes.len()).next_power_of_two() - last.len());
                 last.extend_from_slice(bytes);
             }
-            _ => self.queue.extend(bytes.chunks(MOST).map(|chunk| Piece::Own(chunk.to_vec()))),
+            _ => self.queue.extend(bytes.chunks(MOST).map(|chunk| Chunk::Own(chunk.to_vec()))),
         }
     }
 
-    /// Adds a piece without a copy.
-    pub(super) fn push_whole(&mut self, piece: Piece) {
-        self.len += piece.len();
-        self.shared += if piece.is_shared() { piece.len() } else { 0 };
-        self.queue.push_back(piece);
+    /// Adds a chunk without a copy.
+    pub(super) fn push_whole(&mut self, chunk: Chunk) {
+        self.len += chunk.len();
+        self.shared += if chunk.is_shared() { chunk.len() } else { 0 };
+        self.queue.push_back(chunk);
     }
 
-    /// Adds the pieces of `other`. Only short ones are copied, to join those before them.
+    /// Adds the chunks of `other`. Only short ones are copied, to join those before them.
     pub(super) fn append(&mut self, other: Self) {
         if self.is_empty() {
             *self = other;
             return;
         }
-        for piece in other.queue {
-            match piece {
-                Piece::Own(bytes) if bytes.len() < MOST / 16 => self.push(&bytes),
-                piece => self.push_whole(piece),
+        for chunk in other.queue {
+            match chunk {
+                Chunk::Own(bytes) if bytes.len() < MOST / 16 => self.push(&bytes),
+                chunk => self.push_whole(chunk),
             }
         }
     }
 
-    /// The next bytes to send, behind the first `sent` ones. Short pieces are copied into `joined`,
+    /// The next bytes to send, behind the first `sent` ones. Short chunks are copied into `joined`,
     /// so that each does not cost a system call.
     pub(super) fn next<'p>(&'p self, sent: usize, joined: &'p mut Vec<u8>) -> Option<&'p [u8]> {
         let first = &self.queue.front()?[sent..];
@@ -77,8 +77,8 @@ impl<const MOST: usize> Pieces<MOST> {
         joined.clear();
         joined.reserve_exact(MOST.min(self.len - sent));
         joined.extend_from_slice(first);
-        for piece in self.queue.iter().skip(1) {
-            joined.extend_from_slice(&piece[..piece.len().min(MOST - joined.len())]);
+        for chunk in self.queue.iter().skip(1) {
+            joined.extend_from_slice(&chunk[..chunk.len().min(MOST - joined.len())]);
             if joined.len() == MOST {
                 break;
             }
@@ -86,25 +86,25 @@ impl<const MOST: usize> Pieces<MOST> {
         Some(joined)
     }
 
-    /// Takes the first piece, if it has at most `most` bytes.
-    pub(super) fn pop_within(&mut self, most: usize) -> Option<Piece> {
-        let piece = self.queue.pop_front_if(|piece| piece.len() <= most)?;
-        self.len -= piece.len();
-        self.shared -= if piece.is_shared() { piece.len() } else { 0 };
+    /// Takes the first chunk, if it has at most `most` bytes.
+    pub(super) fn pop_within(&mut self, most: usize) -> Option<Chunk> {
+        let chunk = self.queue.pop_front_if(|chunk| chunk.len() <= most)?;
+        self.len -= chunk.len();
+        self.shared -= if chunk.is_shared() { chunk.len() } else { 0 };
         if self.is_empty() {
             self.queue = VecDeque::new();
         }
-        Some(piece)
+        Some(chunk)
     }
 }
 
-impl Piece {
+impl Chunk {
     pub(super) fn is_shared(&self) -> bool {
         matches!(self, Self::Shared(_))
     }
 }
 
-impl Deref for Piece {
+impl Deref for Chunk {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {

@@ -9,14 +9,14 @@ use crate::disk::private_draft;
 
 /// A file under a name of its own, beside the place where it belongs. Dropping it removes the file.
 #[derive(Debug)]
-pub(super) struct Draft {
+pub(super) struct TempFile {
     name: PathBuf,
     path: PathBuf,
 }
 
-impl Draft {
-    /// Opens the file for `path`. The standard output (`-`), a pipe and a device have no draft,
-    /// because no file may take their place.
+impl TempFile {
+    /// Opens the file for `path`. The standard output (`-`), a pipe and a device have no temporary
+    /// file, because no file may take their place.
     pub(super) fn create(path: &Path) -> io::Result<(File, Option<Self>)> {
         if path.as_os_str() == "-" {
             return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
@@ -41,9 +41,9 @@ impl Draft {
     }
 }
 
-impl Drop for Draft {
+impl Drop for TempFile {
     fn drop(&mut self) {
-        // A published draft has no file under this name.
+        // A published temporary file has no file under this name.
         let _ = fs::remove_file(&self.name);
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum Faults {
 
 /// All that a shrunk scenario says.
 #[derive(Clone, Debug)]
-pub(super) struct Draft {
+pub(super) struct Candidate {
     pub(super) options: Options,
     pub(super) faults: Faults,
     /// When those faults begin.
@@ -38,7 +38,7 @@ pub(super) struct Draft {
     pub(super) finishes: bool,
 }
 
-impl Draft {
+impl Candidate {
     /// The scenario that plays exactly the run of these options.
     pub(super) fn of_run(options: &Options) -> Self {
         let begin = options.phases.warm_up;

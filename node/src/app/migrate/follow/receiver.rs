@@ -57,10 +57,10 @@ pub(super) fn is_refusal(error: &io::Error) -> bool {
 /// Receives from a shard, and reconnects, until the shard refuses, or the spool fails or has no
 /// other user.
 pub(super) fn run(shard: &Shard, position: Option<Position>, spool: &Arc<Spool>) {
-    let mut feed = Feed { shard, spool, received: position.map(|it| (it.id, it.offset)) };
+    let mut receiver = Receiver { shard, spool, received: position.map(|it| (it.id, it.offset)) };
     let mut shown = String::new();
     loop {
-        let Err(error) = feed.session();
+        let Err(error) = receiver.session();
         let was_connected = std::mem::take(&mut spool.status().is_connected);
         if is_refusal(&error) || !is_transient(&error) || Arc::strong_count(spool) == 1 {
             return spool.push(Item::Failed(io::Error::new(error.kind(), shard.blame(&error))));
@@ -74,14 +74,14 @@ pub(super) fn run(shard: &Shard, position: Option<Position>, spool: &Arc<Spool>)
     }
 }
 
-struct Feed<'a> {
+struct Receiver<'a> {
     shard: &'a Shard,
     spool: &'a Arc<Spool>,
     /// The replication ID and the offset at the end of the spool.
     received: Option<(String, u64)>,
 }
 
-impl Feed<'_> {
+impl Receiver<'_> {
     fn session(&mut self) -> io::Result<Infallible> {
         let contact = self.shard.contact()?;
         let address = contact.address();
