@@ -1,4 +1,5 @@
 # Follows the guide through the whole life of a cluster. A failure prints the command that repeats it.
+# A second job runs the manual's examples, with those that take too long to compile for each change.
 name: Life of a cluster
 
 on:
@@ -32,3 +33,19 @@ jobs:
         with:
           name: logs
           path: /tmp/driftless-test-*.logs
+
+  examples:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal
+      - name: Run the manual's examples in all languages
+        run: cargo run --locked -p driftless-tests -- examples --all

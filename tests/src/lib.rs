@@ -12,6 +12,7 @@ pub mod info;
 pub mod launched;
 pub mod load;
 pub mod process;
+pub mod rehearsal;
 pub mod ring;
 pub mod slips;
 pub mod source;

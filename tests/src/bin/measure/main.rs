@@ -12,6 +12,7 @@ mod dump_restore;
 mod elastic;
 mod engines;
 mod eviction;
+mod examples;
 mod follow;
 mod harness;
 mod hollow;
@@ -106,6 +107,9 @@ enum Command {
     Ipv6,
     /// Makes the certificates of the manual, and checks them strictly. It needs `openssl`.
     Certificates,
+    /// Follows the tutorial and the connection examples of the manual, and compares their output.
+    /// It needs `openssl`, Python and Node.js, and installs their Redis libraries.
+    Examples(examples::Examples),
     /// Changes the password, a user, the cluster secret and the certificates under load. No client
     /// of a running node may get an error. It needs `openssl`.
     Rotation(harness::rotation::Rotation),
@@ -206,6 +210,7 @@ impl Command {
             | Self::OneSlip(_)
             | Self::Ipv6
             | Self::Certificates
+            | Self::Examples(_)
             | Self::DumpRestore(_)
             | Self::S3(_)
             | Self::Follow(_)
@@ -282,6 +287,7 @@ fn run(command: Command) -> Result<(), Failure> {
         }
         Command::Ipv6 => machine::ipv6(),
         Command::Certificates => machine::certificates(),
+        Command::Examples(examples) => examples.run(),
         Command::Rotation(secrets) => secrets.run(),
         Command::Recording(arguments) => recording::run(&arguments),
         Command::Queue(preset) => preset.run(),
