@@ -20,6 +20,8 @@ use crate::launched::ports_in_a_row;
 pub use output::Shown;
 use steps::{Step, steps};
 
+/// Begins and ends a code block. It is split, so that no search for doctests finds it.
+const FENCE: &str = concat!("`", "``");
 /// The Redis ports in the examples. Each stands for a free one.
 const PORTS: [u16; 7] = [6_379, 6_380, 6_381, 6_382, 6_401, 6_402, 6_403];
 /// One example compiles a program and its libraries.
@@ -33,6 +35,13 @@ const AS_ON_A_TERMINAL: &str = r#"driftless() {
         *) command driftless "$@" ;;
     esac
 }"#;
+
+/// The code blocks of a page that have this language.
+pub fn blocks(page: &str, language: &str) -> Vec<String> {
+    let text = fs::read_to_string(root().join(page)).expect("the page exists");
+    let all = text.split(FENCE).skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+    all.filter(|(its, _)| *its == language).map(|(_, body)| body.to_owned()).collect()
+}
 
 /// A reader's shell, with `driftless` on its path. Dropping it stops the clusters that it started.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Turns the code blocks of a page into the steps of a reader.
 
-use super::Shown;
+use super::{FENCE, Shown};
 
 /// One thing that a reader does.
 #[derive(Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(super) fn steps(page: &str, left_out: &[&str]) -> Vec<Step> {
     for heading in left_out {
         assert!(page.contains(&format!("\n## {heading}\n")), "there is no section `{heading}`");
     }
-    let parts: Vec<&str> = page.split("```").collect();
+    let parts: Vec<&str> = page.split(FENCE).collect();
     let mut steps = Vec::new();
     let mut heading = "";
     for [prose, block] in parts.as_chunks().0 {
@@ -78,9 +78,9 @@ mod tests {
 
     #[test]
     fn each_kind_of_block_becomes_steps() {
-        let page = "Save `a.py`:\n```python\npass\n```\n```sh\none \\\n1\ntwo\n```\n\
-                    ```text\n2\n```\n## Go\n```sh\ngo\n```\n\
-                    ## More\n```console\n$ three\n3\n$ four\n```\n```text\n> PING\nPONG\n```\n";
+        let page = "Save `a.py`:\n~~~python\npass\n~~~\n~~~sh\none \\\n1\ntwo\n~~~\n\
+                    ~~~text\n2\n~~~\n## Go\n~~~sh\ngo\n~~~\n\
+                    ## More\n~~~console\n$ three\n3\n$ four\n~~~\n~~~text\n> PING\nPONG\n~~~\n";
         let run = |command: &str, shown| Step::Run { command: command.to_owned(), shown };
         let expected = [
             Step::Save { name: "a.py".to_owned(), text: "pass\n".to_owned() },
@@ -90,6 +90,6 @@ mod tests {
             run("four", Some(Shown::whole(""))),
             run("driftless cli <<'END'\nPING\nEND", Some(Shown::whole("PONG"))),
         ];
-        assert_eq!(steps(page, &["Go"]), expected);
+        assert_eq!(steps(&page.replace("~~~", FENCE), &["Go"]), expected);
     }
 }

@@ -5,9 +5,8 @@ use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use driftless_tests::cargo::root;
 use driftless_tests::cluster::binary;
-use driftless_tests::rehearsal::Shown;
+use driftless_tests::rehearsal::{Shown, blocks};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The demonstration with a directory for its files.
@@ -46,10 +45,9 @@ fn the_demonstration_succeeds_and_a_pipe_gets_plain_text() {
 
 /// The numbers differ from run to run.
 fn assert_readme_shows_a_part_of(said: &str) {
-    let readme = fs::read_to_string(root().join("README.md")).expect("there is a README");
-    let shown = readme.split("```").find_map(|block| block.strip_prefix("text\n"));
+    let shown = blocks("README.md", "text").pop().expect("the README shows the demonstration");
     let without_numbers = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
-    let shown = Shown::excerpt(&without_numbers(shown.expect("it shows the demonstration")));
+    let shown = Shown::excerpt(&without_numbers(&shown));
     assert!(shown.matches(&without_numbers(said)), "{shown:?} is not in\n{said}");
 }
 

@@ -1,11 +1,9 @@
 //! Follows the pages of the manual whose examples need client libraries. The commands of the pages
 //! install those.
 
-use std::fs;
 use std::process::Command;
 
-use driftless_tests::cargo::root;
-use driftless_tests::rehearsal::Rehearsal;
+use driftless_tests::rehearsal::{Rehearsal, blocks};
 
 use crate::Failure;
 
@@ -54,9 +52,7 @@ fn follow(name: &str, left_out: &[&str]) -> Rehearsal {
 
 /// The shell must have Python with redis-py.
 fn run_program_of_readme(mut rehearsal: Rehearsal) -> Result<(), Failure> {
-    let readme = fs::read_to_string(root().join("README.md"))?;
-    let program = readme.split("```").find_map(|block| block.strip_prefix("python\n"));
-    let program = program.ok_or("the README shows no program")?;
+    let program = blocks("README.md", "python").pop().ok_or("the README shows no program")?;
     rehearsal.run("rm -r data && driftless cluster start --detach");
     let printed = rehearsal.run(&format!("python <<'END'\n{program}END"));
     if printed != "hello\n" {

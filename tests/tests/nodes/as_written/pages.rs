@@ -1,24 +1,15 @@
 //! The examples of the README and the manual that need only the program. `measure examples` runs
 //! those that need client libraries.
 
-use std::fs;
-
-use driftless_tests::cargo::root;
 use driftless_tests::cluster::until;
 use driftless_tests::info::connect;
-use driftless_tests::rehearsal::Rehearsal;
+use driftless_tests::rehearsal::{Rehearsal, blocks};
 
 use crate::as_written::recipes::Nodes;
 
-/// The lines in the `sh` blocks of a page.
-fn commands(page: &str) -> String {
-    let text = fs::read_to_string(root().join(page)).expect("the page exists");
-    text.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix("sh\n")).collect()
-}
-
 #[test]
 fn the_cluster_of_the_readme_serves_a_key_at_any_node() {
-    let commands = commands("README.md");
+    let commands = blocks("README.md", "sh").concat();
     let lines = commands.lines().filter_map(|line| line.strip_prefix("cargo run --release -- "));
     // The demo has a test of its own.
     let lines = lines.filter(|line| !line.starts_with("demo"));
@@ -60,7 +51,7 @@ fn commands_get_the_replies_that_their_pages_show() {
 /// The later steps of that page need Redis.
 #[test]
 fn the_target_of_a_migration_has_the_settings_of_redis_but_evicts_nothing() {
-    let commands = commands("docs/migrating.md");
+    let commands = blocks("docs/migrating.md", "sh").concat();
     let files: Vec<_> = commands.lines().filter(|line| line.contains("redis.conf")).collect();
     let [written, _redis, translated] = files[..] else { panic!("redis.conf is in {files:?}") };
     let mut rehearsal = Rehearsal::begin("migration");
