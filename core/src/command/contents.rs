@@ -6,7 +6,7 @@ use crate::command::dump::{Skew, put_payload};
 use crate::command::scripts::texts::Shelf;
 use crate::command::users::kept_users;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::store::{EVENTS, EVENTS_SETTING, Store};
+use crate::store::{Catalog, EVENTS, EVENTS_SETTING, Store};
 use crate::time::WallTime;
 
 /// A key of a backup.
@@ -78,4 +78,13 @@ pub fn each_shared<E>(
     }
     let events = store.get(EVENTS_SETTING).and_then(|value| value.text().ok());
     events.map_or(Ok(()), |text| visit(Shared::Setting(EVENTS, &text.to_vec())))
+}
+
+/// Visits the arguments of FT.CREATE for each search index, from its name on, up to the first
+/// error. Each partition has all of them.
+pub fn each_index<E>(
+    store: &Store,
+    mut visit: impl FnMut(&[&[u8]]) -> Result<(), E>,
+) -> Result<(), E> {
+    Catalog::of(store).0.iter().try_for_each(|stored| visit(&stored.words().collect::<Vec<_>>()))
 }

@@ -102,6 +102,9 @@ pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmer
         Merging::Refused(_) if spec.is_of_documents() => {
             Some(Unmergeable { name, option: None, reason: "JSON documents cannot be merged" })
         }
+        Merging::Refused(_) if spec.is_of_search() => {
+            Some(Unmergeable { name, option: None, reason: "a query could miss a write" })
+        }
         Merging::Refused(reason) => Some(Unmergeable { name, option: None, reason: reason.text() }),
         Merging::RefusedWith(option, reason) => {
             Some(Unmergeable { name, option: Some(option), reason: reason.text() })

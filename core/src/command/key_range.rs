@@ -1,7 +1,8 @@
 //! KEYRANGE: the first keys between two names, in byte order.
 //!
-//! No index orders the keys. So a query scans every partition in short steps, and keeps the
-//! smallest names. This file has the step and the page. The engine of the client drives the scan.
+//! Keys lie in the order of their hashes. So a query scans every partition in short steps, and keeps
+//! the smallest names. A replica that keeps its names in order needs only one step. This file has
+//! the step and the page. The engine of the client drives the scan.
 //!
 //! **Invariant: a page is sorted, and each of its keys existed at some moment of the query. It has
 //! every key of the range that existed throughout, except those after the end of a full page.**
@@ -108,6 +109,11 @@ impl RangeQuery {
         self.page = Page::new(self.page.limit);
     }
 
+    /// The most names in its page.
+    pub(crate) fn limit(&self) -> usize {
+        self.page.limit
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.page.end().is_some()
     }
@@ -177,6 +183,14 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     let cursor = scan_cursor(args.at(4))?;
     let count = usize::try_from(integer(args.at(5))?).map_err(|_| texts::SYNTAX)?;
     let count = count.min(view.reading.steps);
+    if let Some(names) = read_in_order(min, max, page.limit, count, view)? {
+        reply.array(1 + names.len());
+        reply.count(0);
+        for name in names {
+            reply.bulk(name);
+        }
+        return Ok(());
+    }
     let mut is_overdue = false;
     let next = view.store.walk(view.keyspace, cursor, count, |name, value| {
         if max.is_after(name) && !min.is_after(name) {
@@ -195,6 +209,38 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     reply.count(next.unwrap_or(0));
     page.put_names(reply);
     Ok(())
+}
+
+/// The first `limit` names of a range, if they are kept in order and `count` visits are enough.
+fn read_in_order<'s>(
+    min: Place<'_>,
+    max: Place<'_>,
+    limit: usize,
+    count: usize,
+    view: &View<'s>,
+) -> Result<Option<Vec<&'s [u8]>>, Stop<'static>> {
+    let Some(all) = view.store.ordered_names(view.keyspace) else { return Ok(None) };
+    let from = match min {
+        Place::First => Vec::new(),
+        Place::Before(name) => name.to_vec(),
+        Place::Behind(name) => [name, &[0]].concat(),
+        Place::Last => return Ok(Some(Vec::new())),
+    };
+    let may_expire =
+        view.store.next_deadline_in(view.keyspace).is_some_and(|at| at <= view.reading.clock);
+    let mut names = Vec::new();
+    for (visited, name) in all.from(&from).take_while(|name| max.is_after(name)).enumerate() {
+        if visited == count {
+            return Ok(None);
+        }
+        if !may_expire || view.peek(name)?.is_some() {
+            names.push(name);
+        }
+        if names.len() == limit {
+            break;
+        }
+    }
+    Ok(Some(names))
 }
 
 /// No partition runs a whole query, which would hold up its turn.

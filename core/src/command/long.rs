@@ -19,6 +19,7 @@ use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
 use crate::command::scripts::Rerun;
+use crate::command::search::index_of_step;
 use crate::command::spec::Spec;
 use crate::command::transaction::{Queued, Transaction};
 use crate::config::Bug;
@@ -218,6 +219,9 @@ impl LongCommand {
         let mut part = store.part(needed_by(spec, &words, keyspace).into_iter());
         let (State::Read { clock: now, .. } | State::Write { now, .. }) = state;
         Queued { spec, keyspace, args: words }.borrow_tables(store, now, &mut part);
+        if let Some(name) = index_of_step(spec, &words) {
+            store.share_index(name, &mut part);
+        }
         Self {
             spec,
             keyspace,
@@ -334,7 +338,12 @@ impl LongCommand {
 
     /// Another store with its keys, which shares their pages.
     pub(crate) fn shared_keys(&self) -> Store {
-        self.store.part(self.keys(&mut ArgsBuffer::default()).into_iter())
+        let mut buffer = ArgsBuffer::default();
+        let mut part = self.store.part(self.keys(&mut buffer).into_iter());
+        if let Some(name) = index_of_step(self.spec, &self.args.decode(&mut buffer)) {
+            self.store.share_index(name, &mut part);
+        }
+        part
     }
 
     /// Runs the command.
@@ -418,11 +427,12 @@ pub(crate) fn reply_bound(spec: &Spec, key: Key<'_>, store: &Store) -> Option<us
         .then(|| store.get(key).map_or(FRAMING_BYTES, |value| reply_size(value.content)))
 }
 
-/// Whether a read needs only the keys that it names, so that it can become a [`LongCommand`].
+/// Whether a read needs only the keys or the index that it names, so that it can become a
+/// [`LongCommand`].
 pub(crate) fn can_run_later(spec: &Spec, args: &Args<'_>) -> bool {
-    matches!(spec.scope, Scope::Read | Scope::SplitRead(_) | Scope::Exec)
-        && spec.name != "watch"
-        && needs_only_its_keys(spec, args)
+    let reads_keys = matches!(spec.scope, Scope::Read | Scope::SplitRead(_) | Scope::Exec);
+    reads_keys && spec.name != "watch" && needs_only_its_keys(spec, args)
+        || index_of_step(spec, args).is_some()
 }
 
 pub(super) fn needs_only_its_keys(spec: &Spec, args: &Args<'_>) -> bool {

@@ -60,6 +60,7 @@ mod run;
 mod scan;
 mod scope;
 mod scripts;
+mod search;
 mod set_operations;
 mod sets;
 mod shared_settings;
@@ -149,6 +150,9 @@ pub(crate) use scripts::{
 };
 pub(crate) use scripts::{
     FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, is_confined, via_node,
+};
+pub(crate) use search::{
+    FT_SEARCH, Inquiry, Next as SearchNext, Question, SEARCH_STEPS_AN_ITEM, refusal_of_definition,
 };
 pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};

@@ -9,6 +9,7 @@ use crate::command::key_range::KEYRANGE_STEP;
 use crate::command::operation::names_its_keys;
 use crate::command::run::{Done, Reading, Run, Stop, View};
 use crate::command::scripts::{FUNCTION_VIA, is_via};
+use crate::command::search::SEARCH_STEP;
 use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::table::{Unresolved, resolve};
@@ -39,7 +40,7 @@ pub(crate) fn resolve_sent(args: &Args<'_>) -> Result<&'static Spec, Unresolved>
     resolve(args).or_else(|unresolved| match args.get(0) {
         Some(NAME) if Transaction::parse(args).is_ok_and(|it| it.only_reads()) => Ok(&EXEC_RO),
         _ if is_via(args) => Ok(&FUNCTION_VIA),
-        name => [&CALLS_RO, &KEYRANGE_STEP, &KEY_COUNTS]
+        name => [&CALLS_RO, &KEYRANGE_STEP, &KEY_COUNTS, &SEARCH_STEP]
             .into_iter()
             .find(|row| name == Some(row.name.as_bytes()) && row.accepts(args.len()))
             .ok_or(unresolved),

@@ -463,6 +463,7 @@ pub mod category {
         "@transaction",
         "@scripting",
         "@json",
+        "@search",
     ];
     /// Keys of any kind.
     pub const KEYSPACE: u32 = 1;
@@ -508,6 +509,8 @@ pub mod category {
     pub const SCRIPTING: u32 = 1 << 20;
     /// JSON documents.
     pub const JSON: u32 = 1 << 21;
+    /// Search indexes.
+    pub const SEARCH: u32 = 1 << 22;
 }
 
 /// The use of a key by a command.

@@ -19,7 +19,7 @@ use crate::command::{
     blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
     scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
 };
-use crate::command::{dump, key_range, keyspaces, restore};
+use crate::command::{dump, key_range, keyspaces, restore, search};
 use crate::resp::{Args, Reply};
 
 /// The rows of all families, each family sorted by name. A new file of commands is added here.
@@ -58,6 +58,7 @@ const FAMILIES: &[&[Spec]] = &[
     restore::ROWS,
     ring::ROWS,
     scan::ROWS,
+    search::ROWS,
     sentinel::ROWS,
     scripts::ROWS,
     scripts::functions::ROWS,

@@ -472,7 +472,7 @@ pub(crate) fn queued_in<'a>(args: &Args<'a>) -> Result<Vec<Queued<'a>>, Malforme
 /// Whether a command can be part of the write: it reads or changes keys of one partition.
 pub fn may_join(spec: &Spec) -> bool {
     match spec.scope {
-        _ if spec.has(PUBSUB) || spec.manages_scripts() => false,
+        _ if spec.has(PUBSUB) || spec.manages_scripts() || spec.queries_indexes() => false,
         Scope::Read
         | Scope::Write
         | Scope::SplitRead(_)

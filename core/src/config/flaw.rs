@@ -352,6 +352,18 @@ pub enum Flaw {
     NoticeHasNoTimer,
     /// A follower gets the reply to a write that it has forwarded, but not the commit index.
     ReplyLeavesWithoutNotice,
+    /// A query reads an index although applied writes have yet to reach it.
+    QueryPassesNotedKeys,
+    /// An index keeps the keys that were deleted, evicted or have expired.
+    IndexKeepsRemovedKeys,
+    /// An index keeps its keys if their table is emptied and its definition stays or returns.
+    IndexOutlivesFlush,
+    /// A new index reads only one of the keys that were there before it.
+    IndexScanEndsEarly,
+    /// A search returns the hits of the partitions that have answered, although others have failed.
+    SearchSkipsFailedPartition,
+    /// The new partitions keep an index that was dropped during their resharding.
+    DroppedIndexResharded,
 }
 
 impl Flaw {

@@ -35,7 +35,7 @@ use crate::message::{
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
-use crate::placement::Partitioning;
+use crate::placement::{KeyspaceSet, Partitioning};
 use crate::raft;
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
@@ -72,6 +72,8 @@ pub(crate) struct Context<'a> {
     pub(crate) shortages: Shortages,
     /// See [`crate::extra::ExtraConfig::shortest_lease`].
     pub(crate) shortest_lease: Span,
+    /// See [`crate::extra::ExtraConfig::ordered_keyspaces`].
+    pub(crate) ordered_keyspaces: KeyspaceSet,
     pub(crate) books: &'a Books,
     pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,

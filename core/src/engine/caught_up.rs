@@ -33,7 +33,7 @@ const HANGS_AFTER: Span = Span::millis(3_000);
 pub enum Shortfall {
     /// It is empty, damaged or corrupt, or it gets a full copy.
     Refilling,
-    /// It lacks writes that other replicas have had for a while.
+    /// It lacks writes that other replicas have had for a while, or a search index after a start.
     Lagging,
     /// It follows no leader that commits, so it cannot know what it lacks.
     Leaderless,
@@ -247,7 +247,8 @@ impl Case<'_> {
             let has_left = !row.target.contains(&self.me) && !view.config.voters.contains(&self.me);
             return (!has_left).then_some(Shortfall::Leaderless);
         }
-        if !replica.lag.is_close(now.mono) {
+        // After a start, the next node should keep running until this one can answer queries.
+        if !replica.lag.is_close(now.mono) || self.is_starting && replica.builds_index() {
             return Some(Shortfall::Lagging);
         }
         // The commit index of a new leader may be far too low, until it has committed an entry.

@@ -43,6 +43,7 @@ impl Engine {
         clients.resume(partitions, context);
         clients.parked.submitter.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.parked.ranges.go_on(&clients.router, &clients.resharding, partitions, context);
+        clients.parked.searches.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.transactions.go_on(partitions, context);
         clients.publish_for_scripts(partitions, context);
         clients.copy_keys(partitions, context);
@@ -143,6 +144,7 @@ impl Engine {
         sooner(shared.sessions.unconfirmed.wake(), "local write");
         sooner(clients.backups.wake(), "backup");
         sooner(clients.parked.submitter.wake(clients.resharding.is_paused(now)), "submission");
+        sooner(clients.parked.searches.wake(clients.resharding.is_paused(now)), "search");
         sooner(clients.transactions.due, "coordinator");
         sooner(partitions.shadows.wake(), "hold");
         sooner(self.planner.due.then_some(now), "planner");

@@ -45,6 +45,7 @@ use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
 use crate::outputs::Outputs;
 use crate::peers::Peers;
+use crate::placement::KeyspaceSet;
 use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
@@ -109,6 +110,7 @@ struct Shared {
     flaw: Flaw,
     shortages: Shortages,
     shortest_lease: Span,
+    ordered_keyspaces: KeyspaceSet,
     books: Books,
     ring: Arc<Ring>,
     life: Life,
@@ -152,6 +154,7 @@ impl Shared {
             flaw: self.flaw,
             shortages: self.shortages,
             shortest_lease: self.shortest_lease,
+            ordered_keyspaces: self.ordered_keyspaces,
             books: &self.books,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,

@@ -332,7 +332,7 @@ fn assemble(
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let ExtraConfig { budget, flaw, shares_from, shortest_lease, .. } = extra;
+    let ExtraConfig { budget, flaw, shares_from, shortest_lease, ordered_keyspaces, .. } = extra;
     let longest_lease = config.timing.lease;
     let settings = settings(&config, extra.clients);
     // Other rings choose the neighbours in the first turn.
@@ -386,6 +386,7 @@ fn assemble(
             shortages: Shortages::default(),
             shortest_lease: shortest_lease
                 .map_or(longest_lease, |it| it.max(Span(1)).min(longest_lease)),
+            ordered_keyspaces,
             books: Books::new(budget),
             config,
         },

@@ -5,6 +5,7 @@ use alloc::string::{String, ToString as _};
 use super::SyncedEnd;
 use crate::budget::Budget;
 use crate::config::Flaw;
+use crate::placement::KeyspaceSet;
 use crate::time::Span;
 
 /// The configuration that [`EngineConfig`](crate::config::EngineConfig) has no field for. With the
@@ -40,6 +41,9 @@ pub struct ExtraConfig {
     /// Whether the recovery goes on with all readable data, as it does with
     /// [`accept_loss`](crate::config::EngineConfig::accept_loss). This allows no unclean election.
     pub salvages: bool,
+    /// The consensus keyspaces whose replicas here keep their names in order, for KEYRANGE. Nodes
+    /// may differ.
+    pub ordered_keyspaces: KeyspaceSet,
     /// The active planted bug. Has no effect without the feature `planted`.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub flaw: Flaw,

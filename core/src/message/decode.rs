@@ -332,6 +332,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         published: reader.u64()?,
         unlinked: reader.bytes()?,
         skips_syncs: false,
+        builds_index: false,
         disk: None,
         lives: None,
     };
@@ -339,10 +340,16 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
     if reader.is_empty() {
         return Ok(heartbeat);
     }
-    let flags @ 1..=7 = reader.u8()? else { return Err(Malformed) };
+    let flags @ 1..=15 = reader.u8()? else { return Err(Malformed) };
     let disk = (flags & 2 != 0).then(|| take_disk_report(reader)).transpose()?;
     let lives = (flags & 4 != 0).then(|| take_lives_report(reader)).transpose()?;
-    Ok(Heartbeat { skips_syncs: flags & 1 != 0, disk, lives, ..heartbeat })
+    Ok(Heartbeat {
+        skips_syncs: flags & 1 != 0,
+        builds_index: flags & 8 != 0,
+        disk,
+        lives,
+        ..heartbeat
+    })
 }
 
 fn take_lives_report(reader: &mut Reader<'_>) -> Result<LivesReport, Malformed> {

@@ -202,6 +202,8 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) users: bool,
     /// It acknowledges entries before they are synced.
     pub(crate) skips_syncs: bool,
+    /// One of its replicas builds a search index, which needs the level of release 0.7.
+    pub(crate) builds_index: bool,
     /// Sum over the partitions it leads and the receiver holds of a hash of (partition, term).
     pub(crate) leads: u64,
     /// The epoch of its ring.

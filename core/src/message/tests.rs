@@ -65,6 +65,7 @@ fn messages_between_engines_come_back() {
         }),
         users: true,
         skips_syncs: true,
+        builds_index: false,
         hears: false,
         direct: true,
         needs: false,

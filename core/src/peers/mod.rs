@@ -52,6 +52,8 @@ pub(crate) struct Peer {
     pub(crate) disk: PeerDisk,
     /// Reports that it hears this node; assumed at first.
     pub(crate) hears: bool,
+    /// Reports that it builds a search index, so it would keep queries waiting as a leader.
+    pub(crate) builds_index: bool,
     /// Reports that the cluster has users.
     pub(crate) users: bool,
     /// The node may be gone, because its connection was lost: its next silence counts sooner.
@@ -180,6 +182,7 @@ impl Peers {
             stalled: false,
             disk: PeerDisk::default(),
             hears: true,
+            builds_index: false,
             users: false,
             doubted: false,
             crashed: false,

@@ -10,6 +10,7 @@
 //! * `forwarding`: the way of a command to the leader, and of its answer back.
 //! * `blocking`: clients that wait for elements. `pubsub`: channels and keyspace notifications.
 //! * `transactions`: a leader's part in transactions across partitions.
+//! * `indexing`: keeps search indexes and ordered names up to date.
 //! * `memory`: quotas, eviction and expiry. `sparing`: followers whose disks are full.
 //! * `snapshot`: snapshots on the disk here, and backups. `feed`: followers that are far behind.
 //! * `ring`: moves, reshardings and changes of a keyspace's kind.
@@ -26,6 +27,7 @@ mod blocking;
 mod clock;
 pub(crate) mod feed;
 pub(crate) mod forwarding;
+mod indexing;
 mod memory;
 mod pubsub;
 mod reactions;
@@ -98,6 +100,7 @@ pub(crate) struct Replica {
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
     applying: Applying,
+    indexing: indexing::Indexing,
     long_commands: LongCommands,
     scripts: scripts::Scripts,
     catch_up: usage::CatchUp,
@@ -173,6 +176,7 @@ impl Replica {
             backlog: backlog::Backlog::default(),
             lease: lease_length::Lease::default(),
             applying: Applying::default(),
+            indexing: indexing::Indexing::default(),
             long_commands: LongCommands::default(),
             scripts: scripts::Scripts::default(),
             waiters: VecDeque::new(),
@@ -372,6 +376,9 @@ impl Replica {
     #[inline]
     fn apply_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.apply(outbox, context);
+        if self.base.store.has_indexes(context.ordered_keyspaces) {
+            self.keep_indexes(context);
+        }
         apply::report_flush(&mut self.base, context);
         self.backlog.reach(reads::Position::after(self.base.applied), context);
         if self.long_commands.has_write() || self.scripts.has_write() {
@@ -477,6 +484,11 @@ impl Replica {
         let has_work = runs_script || self.recalled.is_due() || self.is_behind();
         if has_work || self.base.has_part_due(config) || self.base.store.has_waste() {
             sooner(next_turn);
+        }
+        if self.base.store.has_indexes(context.ordered_keyspaces)
+            && let Some(indexing) = self.indexing_deadline(context)
+        {
+            sooner(indexing);
         }
         if let Some(report) = self.long_commands.deadline() {
             sooner(report);

@@ -46,6 +46,8 @@ pub(crate) enum Parked {
     Range,
     /// SCAN waits for a step, and may go on in the next partition.
     Scan,
+    /// A command on a search index waits for a round, or for the time to begin one.
+    Search,
 }
 
 impl Parked {
@@ -60,6 +62,7 @@ impl Parked {
                 | Self::Users
                 | Self::Range
                 | Self::Scan
+                | Self::Search
         )
     }
 
@@ -68,7 +71,13 @@ impl Parked {
     fn follows_replies(self) -> bool {
         matches!(
             self,
-            Self::Element | Self::Replicas | Self::Save | Self::Backup | Self::Across | Self::Range
+            Self::Element
+                | Self::Replicas
+                | Self::Save
+                | Self::Backup
+                | Self::Across
+                | Self::Range
+                | Self::Search
         )
     }
 

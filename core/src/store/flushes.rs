@@ -8,7 +8,7 @@ use core::mem::swap;
 
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::store::{Store, Version};
+use crate::store::{INDEXED_KEYSPACE, INDEXES, Store, Version};
 use crate::time::WallTime;
 
 #[derive(Debug, Default)]
@@ -28,6 +28,18 @@ impl Store {
             rescued.expire(now, u32::MAX, version);
         }
         self.clear(keyspace, version);
+        if keyspace.is_none_or(|only| only == INDEXED_KEYSPACE) && self.get(INDEXES).is_some() {
+            self.drop_indexes(version);
+        }
+    }
+
+    /// As in Redis, the indexes go with the keys.
+    fn drop_indexes(&mut self, version: Version) {
+        if let Some(mut rescued) = self.flushes.rescued.take() {
+            rescued.borrow_key(INDEXES, self);
+            self.flushes.rescued = Some(rescued);
+        }
+        self.remove(INDEXES, version);
     }
 
     /// The time of the latest flush since the last call.
@@ -43,11 +55,16 @@ impl Store {
         self.flushes = Flushes { latest: None, rescued: Some(rescued.into()) };
     }
 
-    /// Replaces the keys of some keyspaces by the rescued ones. Returns whether there was a flush.
+    /// Replaces the keys and indexes of some keyspaces by the rescued ones. Returns whether there
+    /// was a flush.
     pub(crate) fn end_rescue(&mut self, keyspaces: KeyspaceSet) -> bool {
         let Some(mut rescued) = self.flushes.rescued.take() else { return false };
         for keyspace in keyspaces.iter() {
             swap(self.table_mut(keyspace), rescued.table_mut(keyspace));
+        }
+        if keyspaces.has(INDEXED_KEYSPACE) {
+            self.remove_entry(INDEXES);
+            self.share_key(INDEXES, &rescued);
         }
         self.take_flush().is_some()
     }

@@ -16,6 +16,7 @@ mod events;
 mod eviction;
 mod flushes;
 mod hash;
+mod index;
 mod journal;
 mod keyspace_snapshot;
 mod large;
@@ -62,6 +63,10 @@ pub use content::{Content, WrongType};
 pub(crate) use defrag::Pass;
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
+pub(crate) use index::{
+    Catalog, Document, INDEXED_KEYSPACE, INDEXES, SearchIndex, Sorted, StoredDefinition, Upkeep,
+};
+pub use index::{IndexState, IndexStatus};
 pub(crate) use journal::Rollback;
 pub(crate) use keyspace_snapshot::Owner;
 pub(crate) use locks::{LockSet, Locks};
@@ -173,6 +178,7 @@ pub struct Store {
     changes: Changes,
     events: Events,
     flushes: flushes::Flushes,
+    indexes: index::Indexes,
     journal: Option<journal::Journal>,
     /// The table that [`Store::verify`] is reading.
     verifying: usize,
@@ -222,6 +228,7 @@ impl Store {
             changes: Changes::default(),
             events: Events::default(),
             flushes: flushes::Flushes::default(),
+            indexes: index::Indexes::default(),
             journal: None,
             verifying: 0,
             loading: snapshot::Loading::default(),
@@ -424,6 +431,7 @@ impl Store {
     pub fn replace(&mut self, other: Self) {
         let old = core::mem::replace(self, other);
         self.changed = self.all_tables();
+        self.indexes.retire(old.indexes);
         for mut table in old.tables {
             table.end_snapshots(|_| true);
             table.clear();
@@ -601,10 +609,10 @@ impl Store {
         self.table(keyspace).map_or(0, Table::digest)
     }
 
-    /// Bytes of memory, tables included.
+    /// Bytes of memory, tables and indexes included.
     pub fn memory(&self) -> usize {
         let tables: usize = self.tables.iter().map(Table::memory).sum();
-        size_of::<Self>() + tables + self.changes.memory()
+        size_of::<Self>() + tables + self.changes.memory() + self.index_memory()
     }
 
     /// Bytes of memory of one key, including its share of the table.

@@ -1,6 +1,7 @@
 //! The hash table of one keyspace, by extendible hashing. (Fagin, Nievergelt, Pippenger, Strong,
 //! "Extendible hashing", 1979.)
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec;
@@ -12,6 +13,7 @@ use crate::store::collection::{Collection, Edit, Items, Layout};
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
+use crate::store::index::Watch;
 use crate::store::keyspace_snapshot::{KeyspaceSnapshot, Owner};
 use crate::store::segment::{Entry, Footprint, Segment};
 use crate::store::slots::Slot;
@@ -154,6 +156,8 @@ pub(super) struct Table {
     /// How collections are stored.
     pub(super) layout: Layout,
     pub(super) waste: Waste,
+    /// Hears of each change, if the keyspace has indexes.
+    pub(super) watch: Option<Box<Watch>>,
 }
 
 impl Table {
@@ -174,6 +178,7 @@ impl Table {
             segment_entries,
             layout,
             waste: Waste::default(),
+            watch: None,
         }
     }
 
@@ -205,6 +210,9 @@ impl Table {
 
     /// Adds an entry whose key must not exist yet.
     pub(super) fn insert(&mut self, hash: u64, entry: Entry<'_>) {
+        if let Some(watch) = &mut self.watch {
+            watch.note_insert(entry.key);
+        }
         self.complete_digest();
         let at = self.segment_with_room(hash);
         let segment = &mut self.directory.segments_mut()[at];
@@ -360,6 +368,9 @@ impl Table {
 
     /// Removes all keys.
     pub(super) fn clear(&mut self) {
+        if let Some(watch) = &mut self.watch {
+            watch.note_clear(&mut self.waste);
+        }
         let directory = Arc::new(core::mem::replace(&mut self.directory, Directory::new()));
         self.snapshots.iter_mut().for_each(|snapshot| snapshot.freeze(&directory));
         if let Some(directory) = Arc::into_inner(directory) {
@@ -441,6 +452,9 @@ impl Table {
         change: impl FnOnce(&mut Segment, Slot, &mut Waste) -> usize,
     ) {
         let Place { hash, at, slot } = place;
+        if let Some(watch) = &mut self.watch {
+            watch.note_change(self.directory.segments[at].key_at(slot.offset));
+        }
         self.capture(place);
         let is_unhashed = self.unhashed.is_some_and(|last| last == place);
         if !is_unhashed {
@@ -483,6 +497,9 @@ impl Table {
         self.complete_digest();
         self.capture(place);
         let Place { hash, at, slot } = place;
+        if let Some(watch) = &mut self.watch {
+            watch.note_removal(self.directory.segments[at].key_at(slot.offset));
+        }
         let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         let deadlines = segment.deadlines(slot.offset);

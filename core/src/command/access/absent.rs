@@ -2,7 +2,7 @@
 //! one is kept, and has no effect. Other unknown names are typos, which must not pass unnoticed.
 
 const NAMES: &str = "\
-    @array @bloom @cms @cuckoo @search @tdigest @timeseries @topk \
+    @array @bloom @cms @cuckoo @tdigest @timeseries @topk \
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget \
     armset arnext arop arring arscan arseek arset client|import-source clusterscan \
     cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|cancelslotmigrations \
@@ -19,9 +19,10 @@ const NAMES: &str = "\
 const PREFIXES: [&str; 9] =
     ["bf.", "cf.", "cms.", "debug|", "ft.", "json.", "tdigest.", "topk.", "ts."];
 
-/// Whether a name belongs to JSON. Rules on these were kept before the table had the commands.
-pub(super) fn is_of_json(name: &str) -> bool {
-    name == "@json" || name.starts_with("json.")
+/// Whether a name belongs to JSON or search. Rules on these were kept before the table had the
+/// commands.
+pub(super) fn is_of_json_or_search(name: &str) -> bool {
+    matches!(name, "@json" | "@search") || name.starts_with("json.") || name.starts_with("ft.")
 }
 
 /// Whether one of them has a name that the command table lacks. It is in lower case.

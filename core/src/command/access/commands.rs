@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::command::access::absent::{is_of_json, is_of_redis};
+use crate::command::access::absent::{is_of_json_or_search, is_of_redis};
 use crate::command::key_range::KEYRANGE;
 use crate::command::spec::{Spec, category};
 use crate::command::table::{self, CommandId};
@@ -78,7 +78,7 @@ impl Commands {
         }
         match self.set_named(name, allow) {
             Err(UNKNOWN) if is_of_redis(name) => {}
-            Err(_) if is_of_json(name) => {}
+            Err(_) if is_of_json_or_search(name) => {}
             result => result?,
         }
         // The last rule for a name replaces earlier ones. A rule for a container replaces those for

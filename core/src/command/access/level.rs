@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::command::access::absent::is_of_json;
+use crate::command::access::absent::is_of_json_or_search;
 use crate::command::access::{Commands, PIN, category_named, join_selectors};
 use crate::command::spec::Spec;
 use crate::command::table;
@@ -64,7 +64,7 @@ fn level_of_rule(rule: &[u8]) -> Option<Level> {
     let Some(name) = rule.strip_prefix(['+', '-']) else {
         return (rule == "alldbs").then_some(Level::RELEASE_0_3);
     };
-    if is_of_json(name) {
+    if is_of_json_or_search(name) {
         return Some(Level::RELEASE_0_3);
     }
     if name == "@all" || name.strip_prefix('@').and_then(category_named).is_some() {

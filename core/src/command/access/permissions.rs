@@ -7,6 +7,7 @@ use crate::command::changes::ChangesOptions;
 use crate::command::channels::ChannelKind;
 use crate::command::glob;
 use crate::command::scope::Scope;
+use crate::command::search::prefixes_to_index;
 use crate::command::sort::patterns;
 use crate::command::spec::{Spec, access, flag};
 use crate::command::table::CommandId;
@@ -176,6 +177,9 @@ impl Permissions {
         {
             return Err(Denied::Pattern(option));
         }
+        if !prefixes_to_index(spec, args).iter().all(|prefix| self.may_all(prefix, false)) {
+            return Err(Denied::Key(1));
+        }
         // CHANGES shows any key of a partition, so its pattern must be one that the user may read.
         if spec.scope == Scope::Changes {
             let glob = ChangesOptions::parse(args).ok().and_then(|options| options.pattern);
@@ -222,6 +226,15 @@ impl Permissions {
     pub(super) fn may(&self, name: &[u8], read: bool, write: bool) -> bool {
         let ways = self.keys.iter().filter(|key| (key.read || !read) && (key.write || !write));
         ways.into_iter().any(|key| glob::matches(&key.glob, name, false))
+    }
+
+    /// Whether all keys that begin with a prefix may be read, and perhaps written. A pattern that
+    /// matches the prefix and ends with a `*` matches all of them.
+    pub(super) fn may_all(&self, prefix: &[u8], write: bool) -> bool {
+        let mut ways = self.keys.iter().filter(|key| key.read && (key.write || !write));
+        ways.any(|key| {
+            has_open_end(&key.glob) && (key.glob == b"*" || glob::matches(&key.glob, prefix, false))
+        })
     }
 
     /// The rules for commands, in order.
@@ -273,6 +286,25 @@ pub(super) fn put_words(text: &mut Vec<u8>, words: impl Iterator<Item = Vec<u8>>
 /// Whether a glob matches only itself.
 fn is_plain(glob: &[u8]) -> bool {
     !glob.iter().any(|byte| b"*?[\\".contains(byte))
+}
+
+/// Whether a glob ends with a `*` that is neither escaped nor within brackets.
+fn has_open_end(glob: &[u8]) -> bool {
+    let mut is_in_brackets = false;
+    let mut is_open = false;
+    let mut bytes = glob.iter();
+    while let Some(byte) = bytes.next() {
+        is_open = *byte == b'*' && !is_in_brackets;
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'[' => is_in_brackets = true,
+            // After a dash, a bracket ends a range of characters.
+            b'-' if is_in_brackets => _ = bytes.next(),
+            b']' => is_in_brackets = false,
+            _ => {}
+        }
+    }
+    is_open
 }
 
 fn is_pattern(glob: &[u8]) -> bool {

@@ -188,6 +188,16 @@ impl User {
         core::iter::once(&self.root).chain(&self.selectors).any(|it| it.may(name, true, false))
     }
 
+    /// Whether it may run a command on an index with these prefixes. That reads all their keys, and
+    /// may `write` them.
+    pub(crate) fn may_use_prefixes(&self, spec: &Spec, prefixes: &[&[u8]], write: bool) -> bool {
+        let mut all = core::iter::once(&self.root).chain(&self.selectors);
+        all.any(|permissions| {
+            permissions.has_command(spec)
+                && prefixes.iter().all(|prefix| permissions.may_all(prefix, write))
+        })
+    }
+
     /// Whether it may keep all these subscriptions.
     pub fn may_listen(&self, subscriptions: &ByChannel<u64>) -> bool {
         let all = || core::iter::once(&self.root).chain(&self.selectors);

@@ -26,7 +26,7 @@ use crate::placement::KeyspaceSet;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::room::Drafted;
 use crate::rope::Bytes;
-use crate::store::{KeySet, Locks, Store, Version};
+use crate::store::{INDEXES, KeySet, Locks, Store, Version};
 use crate::time::WallTime;
 
 /// A draft drops the keys that it has only read once they have this many bytes.
@@ -385,9 +385,18 @@ impl Draft {
                 if spec.keys.is_empty() && meets_closed(spec, keyspace, &args, store) {
                     return Err(Unrun::Failed(CLOSED));
                 }
+                if is_flush(spec) || spec.changes_indexes() {
+                    self.fetch_catalog(store);
+                }
                 keys_of(spec, &args, keyspace).try_for_each(|key| self.fetch(key, store))
             }
             _ => self.fetch(call.key(buffer)?, store),
+        }
+    }
+
+    fn fetch_catalog(&mut self, store: &Store) {
+        if self.fetched.insert((INDEXES.keyspace, INDEXES.name.to_vec())) {
+            self.keys.share_key(INDEXES, store);
         }
     }
 

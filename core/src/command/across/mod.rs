@@ -58,6 +58,6 @@ pub(crate) fn most_across(result_bytes: usize, level: Level) -> usize {
 
 /// Whether a command may use keys of several partitions.
 pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
-    let is_known = !spec.keys.is_empty() || all_keys::includes(spec);
+    let is_known = !spec.keys.is_empty() || all_keys::includes(spec) || spec.changes_indexes();
     spec.runs_script() || names_its_keys(spec, args) || is_known && level >= Level::RELEASE_0_4
 }

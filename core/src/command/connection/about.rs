@@ -10,6 +10,9 @@ use crate::command::spec::{Argument, Spec};
 use crate::config;
 use crate::resp::{Args, Reply};
 
+/// The modules of Redis that libraries look for, with the versions whose replies are ours.
+const MODULES: [(&str, u64); 2] = [("ReJSON", 20_803), ("search", 21_005)];
+
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("lolwut", -1, Run::Answer(lolwut), READONLY | FAST)
@@ -22,10 +25,10 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Depends on subcommand.",
     ),
     help("module|help", "server", "5.0.0"),
-    Spec::new("module|list", 2, Run::Answer(|_, _, reply| reply.array(0)), ADMIN | NOSCRIPT).docs(
+    Spec::new("module|list", 2, Run::Answer(module_list), ADMIN | NOSCRIPT).docs(
         "server",
         "4.0.0",
-        "Lists the loaded modules: there are none.",
+        "Lists the modules of Redis whose commands are built in.",
         "O(1)",
     ),
 ];
@@ -37,5 +40,21 @@ fn lolwut(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         Some(Err(text)) => reply.error(text),
         _ => reply
             .verbatim(&format!("Driftless ver. {}, as Redis ver. {VERSION}\n", config::VERSION)),
+    }
+}
+
+/// MODULE LIST.
+fn module_list(_: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    reply.array(MODULES.len());
+    for (name, version) in MODULES {
+        reply.map(4);
+        reply.bulk(b"name");
+        reply.bulk(name.as_bytes());
+        reply.bulk(b"ver");
+        reply.count(version);
+        reply.bulk(b"path");
+        reply.bulk(b"");
+        reply.bulk(b"args");
+        reply.array(0);
     }
 }

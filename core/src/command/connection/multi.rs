@@ -7,6 +7,7 @@ use crate::command::budget::Copies;
 use crate::command::connection::{Caller, Connection, selected};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
+use crate::command::search::FT_SEARCH;
 use crate::command::spec::Spec;
 use crate::command::spec::category::TRANSACTION;
 use crate::command::spec::flag::{ALLOW_BUSY, FAST, LOADING, NOSCRIPT, STALE, WRITE};
@@ -17,6 +18,9 @@ use crate::resp::{Args, ArgsBuffer, Reply};
 /// Commands of a transaction, at most.
 const MOST_COMMANDS: usize = 65_535;
 const TOO_MANY: &str = "ERR a transaction has at most 65535 commands";
+
+/// A query runs behind the write, so it would also see the commands that follow it.
+const QUERY_BESIDE_WRITE: &str = "ERR FT.SEARCH is not allowed in a transaction that writes";
 
 /// Bytes of a transaction, at most.
 pub const MOST_BYTES: usize = 64 << 20;
@@ -40,6 +44,8 @@ pub struct Transaction {
     needs_entry: bool,
     /// Whether one of its commands runs a script, or needs a partition without naming a key.
     pub has_script: bool,
+    /// Whether one of its commands is FT.SEARCH.
+    has_query: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
     /// Whether its keys lie in several consensus partitions.
@@ -116,6 +122,12 @@ impl Transaction {
         }
         if self.bytes() + args.bytes_len() > MOST_BYTES {
             return Err(TOO_LONG);
+        }
+        let has_script = self.has_script || spec.runs_script();
+        let writes = self.needs_entry || has_script || matches!(spec.run, Run::Write(_));
+        self.has_query |= spec.id == FT_SEARCH;
+        if self.has_query && writes {
+            return Err(QUERY_BESIDE_WRITE);
         }
         self.replicates |= spec.replicates();
         self.needs_entry |= matches!(spec.run, Run::Write(_));

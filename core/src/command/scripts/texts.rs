@@ -15,7 +15,7 @@ use crate::command::spec::flag::{ALLOW_BUSY, NOSCRIPT, STALE};
 use crate::command::spec::{Argument, Spec};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Reply};
-use crate::store::{Store, Text, Value, Version};
+use crate::store::{INDEXES, Store, Text, Value, Version};
 
 /// Bytes of a script or a library. A turn compiles it.
 pub(crate) const MOST_TEXT: usize = 1 << 20;
@@ -181,7 +181,7 @@ pub(crate) fn keeps_script(sha: Sha, store: &Store) -> bool {
 pub(in crate::command) fn clear_scripts(store: &mut Store, version: Version) {
     let mut names = Vec::new();
     store.scan(Keyspace::SCRIPTS, 0, usize::MAX, &mut |name, _| names.push(name.to_vec()));
-    for name in &names {
+    for name in names.iter().filter(|name| *name != INDEXES.name) {
         store.remove(Key { keyspace: Keyspace::SCRIPTS, name }, version);
     }
 }

@@ -351,6 +351,10 @@ impl Clients {
                 self.router.route(asked, partitions, context);
             }
             _ if asked.spec.id == KEYRANGE => self.parked.ranges.begin(asked, context),
+            _ if asked.spec.is_inquiry() => self.parked.searches.begin(asked, context),
+            _ if asked.spec.changes_indexes() => {
+                self.parked.change_indexes(asked, &self.router, partitions, context);
+            }
             _ if asked.spec.runs_script() => self.start_script(asked, partitions, context),
             _ if cluster_mode::may_be_repeated(asked, context) => {
                 self.router.route_via_node(asked, partitions, context);

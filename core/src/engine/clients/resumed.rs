@@ -43,12 +43,12 @@ impl Clients {
     /// Gives each reply to its sender, or to the owner of its parked command.
     #[cold]
     fn take_caught(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let Self { parked, router, users, resharding, .. } = self;
+        let Self { parked, router, users, resharding, refusals, .. } = self;
         for (ticket, reply) in context.sessions.take_caught() {
             match Sender::of(ticket) {
                 None => {
                     let parts = Parts { router, users, resharding };
-                    parked.take_reply(ticket, &reply, parts, partitions, context);
+                    parked.take_reply(ticket, &reply, parts, refusals, partitions, context);
                 }
                 Some(Sender::Pop) => parked.blocked.take_popped(ticket.sequence, &reply, context),
                 Some(Sender::Census) => parked.census.take_answer(ticket, &reply),

@@ -98,7 +98,8 @@ impl Partition {
     #[inline]
     pub(in crate::engine) fn take_growth(&mut self) -> u64 {
         let eventual = || Some(self.eventual.as_ref()?.replica()?.crdt().live_memory());
-        let consensus = self.replica.as_ref().map(|replica| replica.base.store.live_memory());
+        let store = self.replica.as_ref().map(|replica| &replica.base.store);
+        let consensus = store.map(|store| store.live_memory() + store.index_memory());
         let now = consensus.or_else(eventual).unwrap_or(0);
         now.saturating_sub(core::mem::replace(&mut self.memory, now)) as u64
     }

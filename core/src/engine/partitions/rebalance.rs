@@ -131,6 +131,9 @@ fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
     let behind = replicas.iter().position(|node| *node == me).unwrap_or_default() + 1;
     let onward = replicas[behind % replicas.len()];
     let to = planted!(replicas[0], context.config.bug, HandsOnward => onward);
+    if context.peers.peer(to).is_some_and(|peer| peer.builds_index) {
+        return false;
+    }
     if !replica.hand_back(to, context) {
         return false;
     }

@@ -13,6 +13,7 @@ use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
 use crate::peers::Peer;
+use crate::replica::Replica;
 use crate::ring::Level;
 use crate::time::{Instant, Now, Span, WallTime};
 
@@ -37,6 +38,8 @@ pub(in crate::engine) struct Heartbeats {
     unsure_until: Instant,
     /// This node's own wall clock, for its heartbeats.
     wall: WallTime,
+    /// Whether a replica here builds a search index.
+    builds_index: bool,
 }
 
 impl Heartbeats {
@@ -56,6 +59,7 @@ impl Heartbeats {
             reads_until: None,
             unsure_until,
             wall,
+            builds_index: false,
         }
     }
 
@@ -115,6 +119,8 @@ impl Heartbeats {
         }
         cold_path();
         self.next = now.plus(context.config.timing.heartbeat_every);
+        self.builds_index = context.ring.level() >= Level::RELEASE_0_7
+            && partitions.replicas().any(Replica::builds_index);
         if now >= self.renews_at {
             self.renews_at = now.plus(RENEW_EVERY);
             neighbours::keep_contacts(partitions, context);
@@ -173,6 +179,7 @@ impl Heartbeats {
             users: peers.has_users,
             skips_syncs: context.config.fsync != Fsync::Always
                 && planted!(knows_syncs, context.flaw, MessageAboveLevel => true),
+            builds_index: self.builds_index,
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
             wall: self.wall,
@@ -290,6 +297,7 @@ impl Heartbeats {
         peer.stalled = heartbeat.stalled;
         peer.hears = heartbeat.hears;
         peer.users = heartbeat.users;
+        peer.builds_index = heartbeat.builds_index;
         peer.doubted = false;
         let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
         // Messages from before this process began are no loss.

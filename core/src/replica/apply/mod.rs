@@ -254,6 +254,7 @@ impl Replica {
             && !self.long_commands.holds_store()
             && !self.scripts.holds_store()
             && !self.scrub.has_dropped_keys()
+            && !self.base.store.has_index_backlog()
     }
 
     /// Whether a part of the entry behind the last one applied is applied.
@@ -455,7 +456,8 @@ impl Replica {
     }
 
     /// Lets reads look at the store between two operations. They use the same memory for their
-    /// answers. Returns false if one borrows the keys, so that the `rest` of the entry has to wait.
+    /// answers. Returns false if one borrows the keys or awaits an index, so that the `rest` of
+    /// the entry has to wait.
     #[inline]
     fn look_up_beside(
         &mut self,
@@ -470,7 +472,7 @@ impl Replica {
             self.look_up(position, context);
             core::mem::swap(context.scratch, answer);
         }
-        let goes_on = !self.long_commands.holds_store();
+        let goes_on = !self.long_commands.holds_store() && !self.base.store.has_index_backlog();
         if goes_on && planted!(TransactionSeenHalfDone, context.config.bug) {
             self.show_half(position, rest, now, context);
         }

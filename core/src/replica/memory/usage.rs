@@ -56,22 +56,23 @@ impl Replica {
         let evictable =
             if serves { eviction_choice::evictable(&self.base.store, policy) } else { 0 };
         let uncounted = Usage { data, largest: data, evictable, ..Usage::default() };
-        let counted = Usage { memory: data, pending: unapplied + gained, ..uncounted };
+        let indexed = data + self.base.store.index_memory() as u64;
+        let counted = Usage { memory: indexed, pending: unapplied + gained, ..uncounted };
         let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.base.id));
         let is_copy = planted!(is_copy, context.flaw, EvictsForSecondCopy => false);
         let counts_in_full = self.catch_up.is_done || !serves;
         let counts_in_full = planted!(counts_in_full, context.flaw, EvictsForStaleKeys => true);
         if is_copy {
-            (uncounted, beside + data + gained)
+            (uncounted, beside + indexed + gained)
         } else if counts_in_full {
             (counted, beside)
         } else if planted!(EvictsForUnappliedEntries, context.flaw) {
-            (Usage { memory: data + unapplied, ..uncounted }, beside)
+            (Usage { memory: indexed + unapplied, ..uncounted }, beside)
         } else if policy == Policy::NoEviction {
             // Its entries may delete keys, so writers wait instead of being refused.
             (Usage { evictable: EVICTION_PAUSED, ..counted }, beside)
         } else {
-            (uncounted, beside + data + gained)
+            (uncounted, beside + indexed + gained)
         }
     }
 }

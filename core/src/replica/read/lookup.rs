@@ -126,6 +126,9 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> Outcome {
         let &Request { spec, keyspace, ref args, .. } = request;
+        if spec.id == command::FT_SEARCH && !self.prepare_query(context) {
+            return Outcome::Overdue;
+        }
         let store = &self.base.store;
         if spec.scope == Scope::Scan {
             return scan(self.base.id, store, keyspace, args, reading, context, reply);

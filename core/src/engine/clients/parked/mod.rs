@@ -16,10 +16,14 @@ pub(super) mod questions;
 mod ranges;
 mod saves;
 mod scans;
+mod searches;
 pub(super) mod spanning;
 pub(super) mod wait;
 
+use crate::command::connection::Refusals;
+use crate::command::{self, Collected};
 use crate::context::Context;
+use crate::engine::clients::Asked;
 use crate::engine::clients::backup::Backups;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
@@ -27,6 +31,7 @@ use crate::engine::clients::users::Users;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::Ticket;
+use crate::resp::ArgsBuffer;
 use crate::session::Parked;
 
 use across::Submitter;
@@ -36,6 +41,7 @@ use login::Logins;
 use ranges::Ranges;
 use saves::Savers;
 use scans::Scans;
+use searches::Searches;
 use spanning::Spans;
 use wait::Waits;
 
@@ -49,6 +55,7 @@ pub(in crate::engine) struct ParkedCommands {
     pub(in crate::engine) census: Census,
     pub(in crate::engine) submitter: Submitter,
     pub(in crate::engine) ranges: Ranges,
+    pub(in crate::engine) searches: Searches,
     pub(super) scans: Scans,
     pub(super) spans: Spans,
 }
@@ -68,6 +75,7 @@ impl ParkedCommands {
         ticket: Ticket,
         reply: &[u8],
         parts: Parts<'_>,
+        refusals: &mut Refusals,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -81,6 +89,19 @@ impl ParkedCommands {
             Parked::Stage => self.spans.take(ticket, reply, parts.router, partitions, context),
             Parked::Scan => self.scans.take(ticket.client, reply, parts, partitions, context),
             Parked::Range => self.ranges.take(ticket.client, reply, context),
+            Parked::Search => {
+                let dropped =
+                    self.searches.take(ticket.client, reply, parts.users, refusals, context);
+                if let Some(command) = dropped {
+                    let mut buffer = ArgsBuffer::default();
+                    self.change_indexes(
+                        &command.asked(&mut buffer),
+                        parts.router,
+                        partitions,
+                        context,
+                    );
+                }
+            }
             Parked::Element
             | Parked::Replicas
             | Parked::Login
@@ -88,6 +109,23 @@ impl ParkedCommands {
             | Parked::Backup
             | Parked::Tracking
             | Parked::Census => unreachable!("{reason:?} catches no reply"),
+        }
+    }
+
+    /// Lets all partitions apply FT.CREATE or FT.DROPINDEX, as one transaction if they are several.
+    pub(super) fn change_indexes(
+        &mut self,
+        asked: &Asked<'_>,
+        router: &Router,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if let Some(error) = command::refusal_of_definition(asked.spec, &asked.args, asked.proto) {
+            context.reply_bytes(asked.ticket, &error);
+        } else if context.partitioning.partitions() > 1 && across::has_no_limits(context.ring) {
+            self.submitter.submit(asked, Collected::of(asked.keyspace, &asked.args), context);
+        } else {
+            router.route(asked, partitions, context);
         }
     }
 
@@ -107,6 +145,7 @@ impl ParkedCommands {
             Parked::Backup => backups.start(client, context),
             Parked::Across => self.submitter.start(client),
             Parked::Range => self.ranges.start(client),
+            Parked::Search => self.searches.start(client, now),
             Parked::Login
             | Parked::Users
             | Parked::Tracking
@@ -152,6 +191,7 @@ impl ParkedCommands {
             Parked::Stage => self.spans.client_gone(client),
             Parked::Scan => self.scans.client_gone(client),
             Parked::Range => self.ranges.client_gone(client),
+            Parked::Search => self.searches.client_gone(client),
             // Their state ends with the session, or their owner looks after all its clients.
             Parked::Watch
             | Parked::Exec
@@ -169,12 +209,13 @@ impl ParkedCommands {
 
     /// The bytes that owners keep, except those that count for their clients.
     pub(super) fn memory(&self) -> usize {
-        let Self { logins, census, submitter, spans, ranges, scans, .. } = self;
+        let Self { logins, census, submitter, spans, ranges, scans, searches, .. } = self;
         logins.memory()
             + census.memory()
             + submitter.memory()
             + spans.memory()
             + ranges.memory()
             + scans.memory()
+            + searches.memory()
     }
 }

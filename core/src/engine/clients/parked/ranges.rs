@@ -76,6 +76,10 @@ impl Ranges {
         if agreed.eventual.is_some() {
             context.sessions.note_eventual(ticket);
         }
+        // With names in order, a partition needs only one step if that may visit a whole page.
+        let pages = context.config.limits.steps / query.limit();
+        let width =
+            if context.ordered_keyspaces.has(keyspace) { pages.clamp(1, WIDTH) } else { WIDTH };
         context.sessions.room.take(query.memory());
         context.sessions.park(ticket, Parked::Range);
         let scan = Scan {
@@ -86,7 +90,7 @@ impl Ranges {
             partitioning: None,
             cursors: VecDeque::new(),
             in_flight: 0,
-            width: WIDTH,
+            width,
         };
         self.open.insert(ticket.client, scan);
     }

@@ -23,7 +23,7 @@ use crate::replica::{Base, Replica};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Level, Phase, Reshard};
 use crate::session::Sender;
-use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
+use crate::store::{CLOSED, EVENTS_SETTING, INDEXES, KeySet, Store};
 use crate::time::{Instant, Stamp, WallTime};
 
 /// Keys that the scan finds at a time.
@@ -91,11 +91,20 @@ impl Copier {
             return None;
         }
         base.store.track_keys(true);
+        let mut streams: BTreeMap<_, _> = ids.map(|id| (id, Stream::new())).collect();
+        for (id, stream) in &mut streams {
+            // The new partitions index their keys as those arrive, so the switch delays no query.
+            if base.store.get(INDEXES).is_some() && gives_shared_keys(source, *id, &to, context) {
+                let mut first = Batch::default();
+                base.store.export(INDEXES, 0, usize::MAX, &mut first.records);
+                stream.push(first);
+            }
+        }
         Some(Self {
             source,
             attempt: (base.raft().term(), number),
             to,
-            streams: ids.map(|id| (id, Stream::new())).collect(),
+            streams,
             queued: 0,
             pass: Pass { cursor: Some((Keyspace(0), 0)), ..Pass::default() },
             exporter: Exporter::default(),
@@ -266,13 +275,17 @@ impl Copier {
             let seal = self.pass.seal.filter(|_| was_last && shifts_times(context)).or(seal);
             for (id, stream) in &mut self.streams {
                 let mut last = Batch { seal, ..Batch::default() };
-                if context.partitioning.partition_of_slot(self.to.slots_of(*id).0) == self.source {
+                if gives_shared_keys(self.source, *id, &self.to, context) {
                     // An earlier seal may have copied scripts that are flushed by now.
                     let has_any = replica.base.store.len(Keyspace::SCRIPTS) > 0;
                     if has_any || context.ring.level() >= Level::SCRIPTS {
                         stream.add_scripts(&replica.base.store);
                     }
                     replica.base.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
+                    let knows_indexes = context.ring.level() >= Level::RELEASE_0_7;
+                    if planted!(knows_indexes, context.flaw, DroppedIndexResharded => false) {
+                        replica.base.store.export(INDEXES, 0, usize::MAX, &mut last.records);
+                    }
                     if replica.base.store.get(CLOSED).is_some() {
                         replica.base.store.export(CLOSED, 0, usize::MAX, &mut last.records);
                     }
@@ -333,6 +346,16 @@ impl Copier {
         batch.cost += cost;
         Some(cost)
     }
+}
+
+/// Whether a new partition gets from this source what all partitions have, such as scripts.
+fn gives_shared_keys(
+    source: PartitionId,
+    new: PartitionId,
+    to: &Partitioning,
+    context: &Context<'_>,
+) -> bool {
+    context.partitioning.partition_of_slot(to.slots_of(new).0) == source
 }
 
 fn shifts_times(context: &Context<'_>) -> bool {

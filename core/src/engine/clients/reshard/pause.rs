@@ -151,6 +151,7 @@ impl Clients {
         let open: usize = context.sessions.iter().map(|(_, client)| client.unanswered()).sum();
         let resting = self.parked.blocked_commands()
             + self.parked.ranges.resting()
+            + self.parked.searches.resting()
             + self.parked.submitter.resting();
         pause.reported = open <= resting && !self.parked.blocked.is_taking();
         pause.reported

@@ -1,0 +1,163 @@
+//! One field of a schema.
+
+use alloc::vec::Vec;
+
+use driftless_json::Path;
+
+use crate::error::{Error, invalid, quoted, unsupported};
+use crate::vector::Shape;
+use crate::words::{Words, keyword};
+
+/// The position of a field in its schema.
+pub(crate) type FieldId = u8;
+
+/// Where a value comes from, and how it is indexed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Field {
+    /// The field of a hash, or the path in a JSON document.
+    pub identifier: Vec<u8>,
+    /// Its name in queries.
+    pub name: Vec<u8>,
+    pub(crate) path: Option<Path>,
+    pub(crate) kind: Kind,
+    pub(crate) flags: Flags,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Kind {
+    Text { weight: f64 },
+    Tag { separator: Option<u8> },
+    Numeric,
+    Vector(Shape),
+}
+
+/// The options without a value.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Flags {
+    pub(crate) case_sensitive: bool,
+    pub(crate) sortable: bool,
+    /// `UNF`: it sorts by its text as written, and not in lower case.
+    pub(crate) unnormalized: bool,
+    pub(crate) no_stem: bool,
+    pub(crate) no_index: bool,
+    /// It makes no difference, since suffixes are always found.
+    suffix_trie: bool,
+    pub(crate) index_empty: bool,
+    pub(crate) index_missing: bool,
+}
+
+impl Field {
+    /// `TEXT`, `TAG`, `NUMERIC` or `VECTOR`.
+    pub fn type_name(&self) -> &'static str {
+        match self.kind {
+            Kind::Text { .. } => "TEXT",
+            Kind::Tag { .. } => "TAG",
+            Kind::Numeric => "NUMERIC",
+            Kind::Vector(_) => "VECTOR",
+        }
+    }
+
+    /// The weight of a text.
+    pub fn weight(&self) -> Option<f64> {
+        if let Kind::Text { weight } = self.kind { Some(weight) } else { None }
+    }
+
+    /// The separator of tags. It is empty if values are not split.
+    pub fn separator(&self) -> Option<&[u8]> {
+        if let Kind::Tag { separator } = &self.kind { Some(separator.as_slice()) } else { None }
+    }
+
+    /// The shape of a vector.
+    pub fn shape(&self) -> Option<&Shape> {
+        if let Kind::Vector(shape) = &self.kind { Some(shape) } else { None }
+    }
+
+    /// The names of its options without a value.
+    pub fn flags(&self) -> impl Iterator<Item = &'static str> + Clone + use<> {
+        let flags = self.flags;
+        let all = [
+            flags.case_sensitive.then_some("CASESENSITIVE"),
+            flags.sortable.then_some("SORTABLE"),
+            flags.unnormalized.then_some("UNF"),
+            flags.no_stem.then_some("NOSTEM"),
+            flags.no_index.then_some("NOINDEX"),
+            flags.suffix_trie.then_some("WITHSUFFIXTRIE"),
+            flags.index_empty.then_some("INDEXEMPTY"),
+            flags.index_missing.then_some("INDEXMISSING"),
+        ];
+        all.into_iter().flatten()
+    }
+
+    /// Reads `identifier [AS name] type [option ...]`.
+    pub(crate) fn take(words: &mut Words<'_, '_>, is_on_json: bool) -> Result<Self, Error> {
+        let identifier = words.value("SCHEMA")?;
+        let name = if words.take("AS") { words.value("AS")? } else { identifier };
+        let kind = match words.next().map(keyword).unwrap_or_default().as_str() {
+            "TEXT" => Kind::Text { weight: 1.0 },
+            "TAG" => Kind::Tag { separator: (!is_on_json).then_some(b',') },
+            "NUMERIC" => Kind::Numeric,
+            "VECTOR" => Kind::Vector(Shape::take(words)?),
+            name @ ("GEO" | "GEOSHAPE") => {
+                return Err(unsupported(format_args!("The field type {name}")));
+            }
+            _ => return Err(invalid!("Invalid field type for field `{}`", quoted(name))),
+        };
+        let selects_many =
+            identifier.contains(&b'*') || identifier.windows(2).any(|it| it == b"..");
+        if is_on_json && selects_many && matches!(kind, Kind::Vector(_)) {
+            return Err(unsupported("A path with several vectors"));
+        }
+        let mut field = Self {
+            identifier: identifier.to_vec(),
+            name: name.to_vec(),
+            path: is_on_json.then(|| parse_path(identifier)).transpose()?,
+            kind,
+            flags: Flags::default(),
+        };
+        while field.take_option(words)? {}
+        let keeps_case = is_on_json || field.flags.case_sensitive;
+        let has_no_case = matches!(field.kind, Kind::Numeric);
+        field.flags.unnormalized |= field.flags.sortable && (keeps_case || has_no_case);
+        Ok(field)
+    }
+
+    /// Returns false if the next argument is no option of this field.
+    fn take_option(&mut self, words: &mut Words<'_, '_>) -> Result<bool, Error> {
+        let Some(option) = words.peek_keyword() else { return Ok(false) };
+        let Self { kind, flags, .. } = self;
+        let flag = match (option.as_str(), kind) {
+            ("WEIGHT", Kind::Text { weight }) => {
+                words.next();
+                *weight = words.weight("WEIGHT")?;
+                return Ok(true);
+            }
+            ("SEPARATOR", Kind::Tag { separator }) => {
+                words.next();
+                match *words.value("SEPARATOR")? {
+                    [byte] if byte.is_ascii() => *separator = Some(byte),
+                    _ => return Err(invalid!("SEPARATOR must be one ASCII character")),
+                }
+                return Ok(true);
+            }
+            ("PHONETIC", Kind::Text { .. }) => return Err(unsupported(option)),
+            ("NOSTEM", Kind::Text { .. }) => &mut flags.no_stem,
+            ("CASESENSITIVE", Kind::Tag { .. }) => &mut flags.case_sensitive,
+            ("WITHSUFFIXTRIE", Kind::Text { .. } | Kind::Tag { .. }) => &mut flags.suffix_trie,
+            ("INDEXEMPTY", Kind::Text { .. } | Kind::Tag { .. }) => &mut flags.index_empty,
+            ("INDEXMISSING", _) => &mut flags.index_missing,
+            (_, Kind::Vector(_)) => return Ok(false),
+            ("SORTABLE", _) => &mut flags.sortable,
+            ("UNF", _) => &mut flags.unnormalized,
+            ("NOINDEX", _) => &mut flags.no_index,
+            _ => return Ok(false),
+        };
+        *flag = true;
+        words.next();
+        Ok(true)
+    }
+}
+
+pub(crate) fn parse_path(text: &[u8]) -> Result<Path, Error> {
+    Path::parse(text).map_err(|why| invalid!("Invalid JSONPath `{}`: {why}", quoted(text)))
+}

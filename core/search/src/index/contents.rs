@@ -1,0 +1,107 @@
+//! The fields that a hit returns.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+
+use driftless_json::{Kind, Path};
+
+use crate::error::Error;
+use crate::index::{Document, Id, Reader, Records, SEEK_STEPS, VISIT_STEPS};
+use crate::query::{Query, Source};
+
+/// Copying this many bytes into a reply takes a step.
+const BYTES_A_STEP: usize = 4;
+
+/// One field of a hit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Content<'a> {
+    /// Its name.
+    pub name: &'a [u8],
+    /// Its value.
+    pub value: Cow<'a, [u8]>,
+}
+
+impl<'a, R: Records, D: Document> Reader<'a, R, D> {
+    /// The fields of a hit that this index has.
+    pub fn contents<'q>(
+        &mut self,
+        query: &'q Query<'_>,
+        key: &[u8],
+    ) -> Result<Vec<Content<'q>>, Error>
+    where
+        'a: 'q,
+    {
+        self.spend(SEEK_STEPS + query.outputs.len() * VISIT_STEPS)?;
+        let index = self.index;
+        let id = index.find(key).expect("the index has the hit");
+        let document = &index.entry(id).document;
+        let mut contents = Vec::new();
+        for output in &query.outputs {
+            if let Some(value) = self.output(query, &output.source, id)? {
+                self.spend(value.len() / BYTES_A_STEP)?;
+                contents.push(Content { name: &output.name, value });
+            }
+        }
+        if query.request.returned.is_some() {
+            return Ok(contents);
+        }
+        self.spend(document.bytes() / BYTES_A_STEP)?;
+        if index.definition.is_on_json {
+            contents.push(Content { name: b"$", value: document.text().into() });
+            return Ok(contents);
+        }
+        let named = contents.len();
+        for (name, value) in document.fields() {
+            self.spend(VISIT_STEPS + named)?;
+            if contents[..named].iter().all(|earlier| earlier.name != name) {
+                contents.push(Content { name, value: value.into() });
+            }
+        }
+        Ok(contents)
+    }
+
+    fn output(
+        &mut self,
+        query: &Query<'_>,
+        source: &Source<'_>,
+        id: Id,
+    ) -> Result<Option<Cow<'a, [u8]>>, Error> {
+        let index = self.index;
+        let document = &index.entry(id).document;
+        match source {
+            Source::Distance(probe) => {
+                let probe = &query.probes[*probe];
+                let shape = index.definition.field(probe.field).shape().expect("it has vectors");
+                Ok(self.distance(probe, id)?.map(|it| shape.print(it).into_bytes().into()))
+            }
+            Source::Field(field) => {
+                let field = index.definition.field(*field);
+                match &field.path {
+                    Some(path) => self.first_match(path, document),
+                    None => Ok(document.field(&field.identifier).map(Cow::Borrowed)),
+                }
+            }
+            Source::Named(name) => Ok(document.field(name).map(Cow::Borrowed)),
+            Source::Path(path) => self.first_match(path, document),
+        }
+    }
+
+    /// A string has no quotes, a boolean is 1 or 0, and `null` is left out.
+    fn first_match(
+        &mut self,
+        path: &Path,
+        document: &'a D,
+    ) -> Result<Option<Cow<'a, [u8]>>, Error> {
+        self.steps.allow(document.bytes());
+        let found = path.select(document.text(), self.steps)?;
+        self.spend(VISIT_STEPS)?;
+        Ok(found.first().and_then(|value| match value.kind() {
+            Kind::Null => None,
+            Kind::String => value.string(),
+            Kind::Boolean if value.text() == b"true" => Some(Cow::Borrowed(&b"1"[..])),
+            Kind::Boolean => Some(Cow::Borrowed(&b"0"[..])),
+            _ => Some(value.text().into()),
+        }))
+    }
+}

@@ -1,0 +1,85 @@
+//! What an index keeps for one document, beside its records.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::analysis::Analysis;
+use crate::field::FieldId;
+use crate::index::{Document, ordered};
+
+/// Bytes that the allocator and the count of references add to an entry.
+const OVERHEAD_BYTES: usize = 32;
+
+#[derive(Debug)]
+pub(super) struct Entry<D> {
+    pub(super) key: Box<[u8]>,
+    pub(super) document: D,
+    /// Whether a value does not fit its field, so that no query finds the document.
+    pub(super) has_failed: bool,
+    /// The number of its words.
+    pub(super) length: u32,
+    /// `field | length u16 | bytes` for each number, and for each text or tag with SORTABLE.
+    kept: Box<[u8]>,
+}
+
+impl<D: Document> Entry<D> {
+    /// Without an analysis, the document has failed.
+    pub(super) fn new(key: &[u8], document: D, analysis: Option<&Analysis>) -> Self {
+        let mut kept = Vec::new();
+        let mut keep = |field: FieldId, bytes: &[u8]| {
+            let length = u16::try_from(bytes.len()).expect("sorted texts are short");
+            kept.push(field);
+            kept.extend(length.to_le_bytes());
+            kept.extend_from_slice(bytes);
+        };
+        if let Some(analysis) = analysis {
+            for (field, number) in &analysis.numbers {
+                keep(*field, &ordered(*number).to_be_bytes());
+            }
+            for (field, text) in &analysis.sort_texts {
+                keep(*field, text);
+            }
+        }
+        Self {
+            key: key.into(),
+            document,
+            has_failed: analysis.is_none(),
+            length: analysis.map_or(0, |it| it.length),
+            kept: kept.into(),
+        }
+    }
+
+    /// The values that it keeps for a field. They sort as their bytes do.
+    pub(super) fn kept(&self, wanted: FieldId) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.kept[..];
+        core::iter::from_fn(move || {
+            loop {
+                let (&[field, low, high], later) = rest.split_first_chunk()?;
+                let bytes;
+                (bytes, rest) = later.split_at(u16::from_le_bytes([low, high]).into());
+                if field == wanted {
+                    return Some(bytes);
+                }
+            }
+        })
+    }
+
+    /// The bytes that [`Entry::kept`] may pass.
+    pub(super) fn kept_bytes(&self) -> usize {
+        self.kept.len()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let own = self.key.len() + self.kept.len() + self.document.own_memory();
+        OVERHEAD_BYTES + size_of::<Self>() + own
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let Self { key, document, has_failed, length, kept } = self;
+        let version = document.version();
+        let deadlines = [document.first_deadline(), document.last_deadline()];
+        format!("{}: {version} {deadlines:?} {has_failed} {length} {kept:?}", key.escape_ascii())
+    }
+}

@@ -1,0 +1,192 @@
+//! The records of an index. They sort as their bytes do, so numbers come highest byte first.
+//!
+//! | first byte | rest | one for each |
+//! |---|---|---|
+//! | 0 | key, id | document that queries can find |
+//! | 1 | key, id | document that has failed |
+//! | 2 | time, id | document with a deadline |
+//! | 3 | field, [ordered] number, id | number of a document |
+//! | 4 | field, id | field with INDEXMISSING that a document lacks |
+//! | 5 | field, term, 255, id, positions | word or tag of a document |
+//! | 6 | id | number without a document |
+//!
+//! A key has a 1 after each 0, and ends with two zeros. A term is UTF-8, which has no byte 255.
+//! Positions are the distances from the one before, 7 bits a byte, lowest first.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt::Display;
+
+use crate::analysis::{Analysis, Occurrence};
+use crate::definition::Definition;
+use crate::field::FieldId;
+use crate::index::entry::Entry;
+use crate::index::{Document, Id};
+
+pub(super) const INDEXED: u8 = 0;
+pub(super) const FAILED: u8 = 1;
+pub(super) const DEADLINE: u8 = 2;
+const NUMBER: u8 = 3;
+const MISSING: u8 = 4;
+const TERM: u8 = 5;
+pub(super) const UNUSED: [u8; 1] = [6];
+
+const END_OF_TERM: u8 = u8::MAX;
+const ID_BYTES: usize = size_of::<Id>();
+
+/// The bits of a number, such that they sort as numbers do. Both zeros are the same. Even those of
+/// infinite numbers have a neighbour on each side.
+pub(crate) fn ordered(number: f64) -> u64 {
+    let bits = (number + 0.0).to_bits();
+    if bits >> 63 == 1 { !bits } else { bits | 1 << 63 }
+}
+
+/// All records of a document, in order.
+pub(super) fn all_of<D: Document>(
+    id: Id,
+    entry: &Entry<D>,
+    analysis: Option<Analysis>,
+    definition: &Definition,
+) -> Vec<Vec<u8>> {
+    assert_eq!(entry.has_failed, analysis.is_none(), "an analysis can be repeated");
+    let Analysis { mut occurrences, numbers, missing, .. } = analysis.unwrap_or_default();
+    let mut heads = Vec::with_capacity(2 + numbers.len() + occurrences.len());
+    heads.push(name(if entry.has_failed { FAILED } else { INDEXED }, &entry.key));
+    heads.extend(entry.document.first_deadline().map(deadline));
+    let searched = numbers.iter().filter(|(field, _)| !definition.field(*field).flags.no_index);
+    heads.extend(searched.map(|(field, value)| number(*field, ordered(*value))));
+    heads.extend(missing.into_iter().map(|field| self::missing(field).to_vec()));
+    let mut records: Vec<Vec<u8>> = heads.into_iter().map(|head| with_id(head, id)).collect();
+
+    occurrences.sort_unstable();
+    let terms =
+        occurrences.chunk_by(|one, other| one.field == other.field && one.term == other.term);
+    records.extend(terms.map(|all| posting(id, all)));
+    records.sort_unstable();
+    records.dedup();
+    records
+}
+
+/// The beginning of the record of a key, among the indexed or the failed ones.
+pub(super) fn name(kind: u8, key: &[u8]) -> Vec<u8> {
+    let mut record = Vec::with_capacity(key.len() + 3 + ID_BYTES);
+    record.push(kind);
+    for part in key.split_inclusive(|byte| *byte == 0) {
+        record.extend_from_slice(part);
+        record.extend(part.ends_with(&[0]).then_some(1));
+    }
+    record.extend([0, 0]);
+    record
+}
+
+pub(super) fn deadline(time: u64) -> Vec<u8> {
+    [&[DEADLINE][..], &time.to_be_bytes()].concat()
+}
+
+pub(super) fn number(field: FieldId, ordered: u64) -> Vec<u8> {
+    [&[NUMBER, field][..], &ordered.to_be_bytes()].concat()
+}
+
+pub(super) fn missing(field: FieldId) -> [u8; 2] {
+    [MISSING, field]
+}
+
+pub(super) fn unused(id: Id) -> Vec<u8> {
+    with_id(UNUSED.to_vec(), id)
+}
+
+/// The beginning of the records of all terms that begin with a text.
+pub(super) fn terms_from(field: FieldId, text: &str) -> Vec<u8> {
+    let mut record = Vec::with_capacity(text.len() + 8 + ID_BYTES);
+    record.extend([TERM, field]);
+    record.extend_from_slice(text.as_bytes());
+    record
+}
+
+/// The beginning of the records of one term.
+pub(super) fn term(field: FieldId, text: &str) -> Vec<u8> {
+    let mut record = terms_from(field, text);
+    record.push(END_OF_TERM);
+    record
+}
+
+pub(super) fn with_id(mut head: Vec<u8>, id: Id) -> Vec<u8> {
+    head.extend(id.to_be_bytes());
+    head
+}
+
+/// The number in any record but that of a term.
+pub(super) fn id_at_end(record: &[u8]) -> Id {
+    Id::from_be_bytes(*record.last_chunk().expect("a record has a number"))
+}
+
+/// The least bytes that come after all that begin with a prefix.
+pub(super) fn after(prefix: &[u8]) -> Vec<u8> {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX).expect("no first byte is 255");
+    let mut bytes = prefix[..=last].to_vec();
+    bytes[last] += 1;
+    bytes
+}
+
+/// The part of the record of a term that [`term`] gives.
+pub(super) fn head_of(record: &[u8]) -> &[u8] {
+    let length = record[2..].iter().position(|byte| *byte == END_OF_TERM).expect("a term ends");
+    &record[..length + 3]
+}
+
+/// The term in such a head.
+pub(super) fn term_in(head: &[u8]) -> &str {
+    str::from_utf8(&head[2..head.len() - 1]).expect("terms are UTF-8")
+}
+
+/// The occurrences of a term in one document.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Posting<'a> {
+    pub(super) id: Id,
+    positions: &'a [u8],
+}
+
+impl<'a> Posting<'a> {
+    /// Reads the rest of a record, after its head.
+    pub(super) fn of(rest: &'a [u8]) -> Self {
+        let (id, positions) = rest.split_first_chunk().expect("a record has a number");
+        Self { id: Id::from_be_bytes(*id), positions }
+    }
+
+    /// The bytes that its positions take.
+    pub(super) fn bytes(self) -> usize {
+        self.positions.len()
+    }
+
+    pub(super) fn positions(self) -> impl Iterator<Item = u32> + use<'a> {
+        let distances = self.positions.split_inclusive(|byte| *byte < 128);
+        distances.scan(0, |position, bytes| {
+            *position += bytes.iter().rev().fold(0, |sum, byte| sum << 7 | u32::from(byte & 127));
+            Some(*position)
+        })
+    }
+}
+
+/// The record of all occurrences of one term, which are in order.
+fn posting(id: Id, occurrences: &[Occurrence]) -> Vec<u8> {
+    let mut record = with_id(term(occurrences[0].field, &occurrences[0].term), id);
+    let mut previous = 0;
+    for occurrence in occurrences {
+        let mut distance = occurrence.position - previous;
+        previous = occurrence.position;
+        while distance >= 128 {
+            record.push(128 | distance as u8);
+            distance >>= 7;
+        }
+        record.push(distance as u8);
+    }
+    record
+}
+
+/// A record with the key of its document in place of the number.
+pub(super) fn describe<K: Display>(record: &[u8], key_of: impl Fn(Id) -> K) -> String {
+    let at = if record[0] == TERM { head_of(record).len() } else { record.len() - ID_BYTES };
+    let Posting { id, positions } = Posting::of(&record[at..]);
+    format!("{}: {} {positions:?}", key_of(id), record[..at].escape_ascii())
+}

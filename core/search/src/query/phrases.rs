@@ -1,0 +1,122 @@
+//! Words and phrases.
+//!
+//! An escaped separator has two meanings. A document with `e\-mail` has the one word `e-mail`, and
+//! one with `a.b` has two words. Libraries escape in queries whatever their documents have. So
+//! `a\.b` finds both the word and the phrase of its parts.
+
+use alloc::borrow::Cow;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::error::{Error, invalid, unsupported};
+use crate::query::parser::{Fields, Parsed, Parser, Stars, join};
+use crate::query::{Matching, Node, Phrase, Term};
+use crate::text;
+
+impl<'p> Parser<'p> {
+    /// Reads a word, a quoted phrase, or the `*` of all documents.
+    pub(super) fn phrase(&mut self, fields: &Fields) -> Parsed {
+        if self.take("%") {
+            return Err(unsupported("Fuzzy matching with `%`"));
+        }
+        self.refuse_pattern()?;
+        if let Some(quoted) = self.quoted()? {
+            if quoted.is_empty() {
+                return self.empty_text(fields).map(Some);
+            }
+            return Ok(self.either_meaning(&text::words(quoted), Stars::default(), fields));
+        }
+        let before = self.take("*");
+        if before && !self.rest.starts_with(|letter| letter == '$' || text::begins_word(letter)) {
+            return Ok(Some(Node::All));
+        }
+        let word = match self.parameter()? {
+            Some(value) => text::decode(value),
+            None => self.name()?,
+        };
+        if word.is_empty() {
+            return self.empty_text(fields).map(Some);
+        }
+        let stars = Stars { before, after: self.take_adjacent("*") };
+        let is_plain = self.wildcard(stars)?.is_none();
+        let mut node = self.either_meaning(&[text::fold(&word)], stars, fields);
+        if let Some(Node::Phrase(phrase)) = &mut node
+            && is_plain
+            && !self.request.is_verbatim
+        {
+            phrase.terms[0].matching = Matching::Stem;
+        }
+        Ok(node)
+    }
+
+    /// The text between double quotes, if they follow. It still has its backslashes.
+    pub(super) fn quoted(&mut self) -> Result<Option<&'p str>, Error> {
+        if !self.take("\"") {
+            return Ok(None);
+        }
+        let mut is_escaped = false;
+        let end = self.rest.find(|letter| {
+            let ends = letter == '"' && !is_escaped;
+            is_escaped = letter == '\\' && !is_escaped;
+            ends
+        });
+        let (quoted, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        self.rest = rest;
+        self.expect("\"").map(|()| Some(quoted))
+    }
+
+    pub(super) fn refuse_pattern(&mut self) -> Result<(), Error> {
+        if self.take("w'") { Err(unsupported("The wildcard pattern w'...'")) } else { Ok(()) }
+    }
+
+    fn empty_text(&self, fields: &Fields) -> Result<Node, Error> {
+        if !fields.iter().any(|id| self.definition.field(*id).flags.index_empty) {
+            return Err(lacks_empty());
+        }
+        let terms = vec![Term { text: String::new(), matching: Matching::Exact }];
+        Ok(Node::Phrase(Phrase { fields: fields.clone(), terms }))
+    }
+
+    /// The words as they are, or else split at their escaped separators.
+    fn either_meaning(&self, words: &[String], stars: Stars, fields: &Fields) -> Option<Node> {
+        let whole: Vec<&str> = words.iter().map(String::as_str).collect();
+        let parts = whole.iter().flat_map(|word| word.split(text::is_separator));
+        let parts: Vec<&str> = parts.collect();
+        let mut meanings = vec![self.terms(&whole, stars)];
+        meanings.extend((parts != whole).then(|| self.terms(&parts, stars)));
+        meanings.retain(|terms| !terms.is_empty());
+        let phrase = |terms| Node::Phrase(Phrase { fields: fields.clone(), terms });
+        join(meanings.into_iter().map(phrase).collect(), Node::Or)
+    }
+
+    /// The terms of words in a row. The stars belong to the first and the last of them.
+    fn terms(&self, words: &[&str], stars: Stars) -> Vec<Term> {
+        let term = |(at, word): (usize, &&str)| {
+            let before = stars.before && at == 0;
+            let after = stars.after && at + 1 == words.len();
+            let wildcard = Stars { before, after }.matching();
+            let is_stop_word = wildcard.is_none() && self.definition.is_stop_word(word);
+            let matching = wildcard.unwrap_or(Matching::Exact);
+            (!word.is_empty() && !is_stop_word).then(|| Term { text: (*word).into(), matching })
+        };
+        words.iter().enumerate().filter_map(term).collect()
+    }
+}
+
+/// A text without its backslashes.
+pub(super) fn unescape(text: &str) -> Cow<'_, str> {
+    if !text.contains('\\') {
+        return text.into();
+    }
+    let mut is_escaped = false;
+    let is_kept = |letter: &char| {
+        is_escaped = *letter == '\\' && !is_escaped;
+        !is_escaped
+    };
+    text.chars().filter(is_kept).collect()
+}
+
+pub(super) fn lacks_empty() -> Error {
+    invalid!("Use `INDEXEMPTY` in field creation in order to index and query for empty strings")
+}

@@ -1,0 +1,137 @@
+//! The arguments of FT.SEARCH, as far as they can be read without the index.
+
+use alloc::vec::Vec;
+
+use crate::error::{Error, invalid, unsupported};
+use crate::limits::{LISTED_MAX, QUERY_BYTES_MAX};
+use crate::words::{Words, keyword};
+
+/// A query with its options.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Request<'a> {
+    /// Whether the reply has the fields of each hit.
+    pub has_contents: bool,
+    /// Whether it has their scores.
+    pub has_scores: bool,
+    pub(crate) text: &'a [u8],
+    pub(crate) dialect: u8,
+    /// Whether words match only as they are written.
+    pub(crate) is_verbatim: bool,
+    /// Names and values in turn.
+    parameters: Vec<&'a [u8]>,
+    /// `None`: all fields.
+    pub(crate) returned: Option<Vec<Returned<'a>>>,
+    pub(crate) sort_by: Option<&'a [u8]>,
+    pub(crate) is_descending: bool,
+    /// The hits before the page, and the most in it.
+    pub(crate) offset: usize,
+    pub(crate) limit: usize,
+}
+
+/// An item of RETURN.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Returned<'a> {
+    pub(crate) source: &'a [u8],
+    /// Its name in the reply.
+    pub(crate) name: &'a [u8],
+}
+
+impl<'a> Request<'a> {
+    /// The most arguments that can make sense.
+    pub const WORDS_MAX: usize = 2 * LISTED_MAX + 32;
+
+    /// Reads the arguments that follow the name of the index.
+    pub fn parse(words: &[&'a [u8]]) -> Result<Self, Error> {
+        let words = &mut Words(words);
+        let mut request = Self {
+            has_contents: true,
+            has_scores: false,
+            text: words.value("FT.SEARCH")?,
+            dialect: 1,
+            is_verbatim: false,
+            parameters: Vec::new(),
+            returned: None,
+            sort_by: None,
+            is_descending: false,
+            offset: 0,
+            limit: 10,
+        };
+        while let Some(option) = words.next() {
+            request.take_option(&keyword(option), words)?;
+        }
+        let parameter_bytes: usize = request.parameters.iter().map(|it| it.len()).sum();
+        if request.text.len() + parameter_bytes > QUERY_BYTES_MAX {
+            return Err(too_long());
+        }
+        Ok(request)
+    }
+
+    /// The value of a parameter.
+    pub(crate) fn parameter(&self, name: &str) -> Option<&'a [u8]> {
+        let pairs = self.parameters.as_chunks().0;
+        pairs.iter().find(|[known, _]| *known == name.as_bytes()).map(|[_, value]| *value)
+    }
+
+    /// The number of hits up to the end of the page.
+    pub(crate) fn end(&self) -> usize {
+        if self.limit == 0 { 0 } else { self.offset.saturating_add(self.limit) }
+    }
+
+    fn take_option(&mut self, option: &str, words: &mut Words<'_, 'a>) -> Result<(), Error> {
+        match option {
+            "NOCONTENT" => self.has_contents = false,
+            "WITHSCORES" => self.has_scores = true,
+            "VERBATIM" => self.is_verbatim = true,
+            "RETURN" => self.take_returned(Words(words.list(option, LISTED_MAX)?))?,
+            "SORTBY" => {
+                self.sort_by = Some(words.value(option)?);
+                self.is_descending = !words.take("ASC") && words.take("DESC");
+            }
+            "LIMIT" => {
+                self.offset = words.number(option)?;
+                self.limit = words.number(option)?;
+            }
+            "PARAMS" => {
+                self.parameters = words.list(option, LISTED_MAX)?.to_vec();
+                if !self.parameters.len().is_multiple_of(2) {
+                    return Err(invalid!("PARAMS takes pairs of a name and a value"));
+                }
+            }
+            "DIALECT" => match words.number(option)? {
+                dialect @ (1 | 2) => self.dialect = dialect,
+                other => return Err(unsupported(format_args!("DIALECT {other}"))),
+            },
+            "SCORER" => match keyword(words.value(option)?).as_str() {
+                "BM25STD" | "BM25" => {}
+                other => return Err(unsupported(format_args!("The scorer {other}"))),
+            },
+            "LANGUAGE" => words.english()?,
+            // These allow a partial result or count, and the whole one is always allowed.
+            "TIMEOUT" => _ = words.number::<u64>(option)?,
+            "WITHCOUNT" | "WITHOUTCOUNT" => {}
+            "NOSTOPWORDS" | "WITHPAYLOADS" | "WITHSORTKEYS" | "FILTER" | "GEOFILTER" | "INKEYS"
+            | "INFIELDS" | "SUMMARIZE" | "HIGHLIGHT" | "SLOP" | "INORDER" | "EXPANDER"
+            | "EXPLAINSCORE" | "PAYLOAD" | "FORMAT" => return Err(unsupported(option)),
+            _ => return Err(invalid!("Unknown argument `{option}`")),
+        }
+        Ok(())
+    }
+
+    /// Reads `source [AS name] ...`. Of two items with one name, the first counts.
+    fn take_returned(&mut self, mut words: Words<'_, 'a>) -> Result<(), Error> {
+        self.has_contents &= !words.0.is_empty();
+        let returned = self.returned.get_or_insert_default();
+        while let Some(source) = words.next() {
+            let name = if words.take("AS") { words.value("AS")? } else { source };
+            if returned.iter().all(|earlier| earlier.name != name) {
+                returned.push(Returned { source, name });
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn too_long() -> Error {
+    invalid!("A query has at most {QUERY_BYTES_MAX} bytes, with its parameters")
+}

@@ -1,0 +1,74 @@
+//! How texts become words. Documents and queries use the same rules.
+
+use alloc::borrow::Cow;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+/// A byte that is no UTF-8 becomes the private character at this offset.
+const STRAY_BYTES: u32 = 0xF700;
+
+/// Any bytes as a text. Different binary tags stay different.
+pub(crate) fn decode(bytes: &[u8]) -> Cow<'_, str> {
+    if let Ok(text) = str::from_utf8(bytes) {
+        return Cow::Borrowed(text);
+    }
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        let stray = chunk.invalid().iter();
+        text.extend(stray.filter_map(|byte| char::from_u32(STRAY_BYTES + u32::from(*byte))));
+    }
+    Cow::Owned(text)
+}
+
+/// A text in lower case. Each letter maps by itself, so a prefix stays a prefix.
+pub(crate) fn fold(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
+    let lower = text.chars().flat_map(char::to_lowercase);
+    lower.map(|letter| if letter == 'ς' { 'σ' } else { letter }).collect()
+}
+
+/// Whether a character ends a word: white space, and all punctuation but `_`.
+pub(crate) fn is_separator(letter: char) -> bool {
+    if letter.is_ascii() {
+        return !letter.is_ascii_alphanumeric() && letter != '_';
+    }
+    let is_punctuation =
+        matches!(letter, '¡' | '«' | '»' | '¿' | '\u{2010}'..='\u{2027}' | '、' | '。' | '，');
+    is_punctuation || letter.is_whitespace()
+}
+
+/// Whether a word can begin with a character.
+pub(crate) fn begins_word(letter: char) -> bool {
+    letter == '\\' || !is_separator(letter)
+}
+
+/// Takes the word at the beginning of a text. A backslash makes the next separator part of it.
+pub(crate) fn take_word<'a>(text: &mut &'a str) -> Cow<'a, str> {
+    let plain = text.find(is_separator).unwrap_or(text.len());
+    let (start, mut rest) = text.split_at(plain);
+    let mut word = Cow::Borrowed(start);
+    while let Some(escaped) = rest.strip_prefix('\\') {
+        let first = escaped.chars().next().map_or(0, char::len_utf8);
+        let end = escaped[first..].find(is_separator).map_or(escaped.len(), |at| first + at);
+        word.to_mut().push_str(&escaped[..end]);
+        rest = &escaped[end..];
+    }
+    *text = rest;
+    word
+}
+
+/// The words of a text, in lower case.
+pub(crate) fn words(mut text: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    while let Some(start) = text.find(begins_word) {
+        text = &text[start..];
+        let word = take_word(&mut text);
+        if !word.is_empty() {
+            words.push(fold(&word));
+        }
+    }
+    words
+}

@@ -1,0 +1,418 @@
+//! The rounds of a command on an index, as the engine of its client sees them.
+//!
+//! With one partition, a search takes one round. With several, it collects statistics if scores
+//! matter, then the best hits of each partition, and then the contents of those on the page. If one
+//! of these has changed meanwhile, it ranks again, and gets all contents with the hits.
+//!
+//! **Invariant: a reply has the findings of all partitions, for one definition.** Otherwise the
+//! inquiry begins again, or fails.
+//!
+//! **Invariant: the contents of a hit are those by which it was ranked.**
+
+use alloc::collections::BTreeMap;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use driftless_search::{Hit, Ranking, Request, Statistics};
+
+use crate::bytes::Malformed;
+use crate::command::search::finding::{Finding, Report};
+use crate::command::search::info::Description;
+use crate::command::search::page::put_page;
+use crate::command::search::plan::{Plan, Wanted};
+use crate::command::search::{DROP, FT_SEARCH, INFO, LIST, SEARCH_STEP, define, put_error};
+use crate::command::spec::Spec;
+use crate::command::table::CommandId;
+use crate::command::texts;
+use crate::config::{Flaw, planted};
+use crate::ids::{Key, PartitionId};
+use crate::placement::Partitioning;
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::store::INDEXED_KEYSPACE;
+
+const UNLINK: CommandId = CommandId::named("unlink");
+/// The keys that DD deletes in a round, in all partitions together.
+const DELETED_AT_ONCE: usize = 1_024;
+const TOO_MANY_WORDS: &str = "ERR FT.SEARCH has too many arguments";
+
+/// One command on an index.
+#[derive(Debug)]
+pub(crate) struct Inquiry {
+    id: CommandId,
+    proto: Proto,
+    /// The bound of its reply.
+    most: usize,
+    partitioning: Partitioning,
+    stage: Stage,
+    /// That of the definition in the rounds so far.
+    fingerprint: Option<u64>,
+}
+
+/// What the next round asks.
+#[derive(Debug)]
+enum Stage {
+    List,
+    Describe,
+    Rank {
+        statistics: Option<Statistics>,
+        with_contents: bool,
+    },
+    Fetch {
+        statistics: Option<Statistics>,
+        total: u64,
+        page: Vec<Ranked>,
+    },
+    /// For DD: the next keys of each partition, from a name on.
+    Collect(BTreeMap<PartitionId, Vec<u8>>),
+    /// For DD: deletes those keys.
+    Delete(BTreeMap<PartitionId, Vec<Vec<u8>>>),
+}
+
+/// A hit on the page.
+#[derive(Debug)]
+struct Ranked {
+    key: Vec<u8>,
+    version: u64,
+    score: f64,
+}
+
+/// A command for one partition.
+#[derive(Debug)]
+pub(crate) struct Question {
+    pub(crate) partition: PartitionId,
+    pub(crate) spec: &'static Spec,
+    /// [`Args::put`].
+    pub(crate) args: Vec<u8>,
+}
+
+/// What follows a round.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Next {
+    Round,
+    /// It begins again after a pause, because only this percentage of the index is built.
+    Building(u8),
+    /// The same, because the index was created or dropped during the inquiry.
+    Replaced,
+    /// Its user lacks the rights on some keys of the index.
+    Denied,
+    /// The partitions remove the definition, and their reply is its own.
+    Drop,
+    Reply(Vec<u8>),
+    /// The same with the error of a partition.
+    Failed(Vec<u8>),
+}
+
+impl Inquiry {
+    /// Checks the arguments. `Err` is the reply.
+    pub(crate) fn begin(
+        spec: &Spec,
+        args: &Args<'_>,
+        partitioning: Partitioning,
+        proto: Proto,
+        most: usize,
+    ) -> Result<Self, Vec<u8>> {
+        let deletes = args.len() == 3 && args.at(2).eq_ignore_ascii_case(b"DD");
+        let stage = match spec.id {
+            LIST => Stage::List,
+            DROP if deletes => {
+                Stage::Collect(partitioning.each_partition().map(|id| (id, Vec::new())).collect())
+            }
+            DROP if args.len() > 2 => return Err(reply_of(proto, |it| it.error(texts::SYNTAX))),
+            DROP | INFO => Stage::Describe,
+            _ if args.len() > Request::WORDS_MAX => {
+                return Err(reply_of(proto, |it| it.error(TOO_MANY_WORDS)));
+            }
+            _ => match request_in(args) {
+                Ok(_) => Stage::Rank { statistics: None, with_contents: false },
+                Err(error) => return Err(reply_of(proto, |it| put_error(&error, it))),
+            },
+        };
+        Ok(Self { id: spec.id, proto, most, partitioning, stage, fingerprint: None })
+    }
+
+    /// The reply to a command if there is no such index.
+    pub(crate) fn without_index(id: CommandId, args: &Args<'_>, proto: Proto) -> Vec<u8> {
+        reply_of(proto, |reply| match id {
+            LIST => reply.array(0),
+            DROP => reply.error(define::NONE_TO_DROP),
+            INFO => reply.error("Unknown index name"),
+            _ => reply.error_bytes(&[&args.at(1)[..args.at(1).len().min(128)], b": no such index"]),
+        })
+    }
+
+    /// The partitions that it asks.
+    pub(crate) fn partitioning(&self) -> &Partitioning {
+        &self.partitioning
+    }
+
+    /// Whether its user needs the right to write the keys of the index, and not only to read them.
+    pub(crate) fn writes_keys(&self) -> bool {
+        matches!(self.stage, Stage::Collect(_) | Stage::Delete(_))
+    }
+
+    /// Whether its next round deletes keys.
+    pub(crate) fn is_deleting(&self) -> bool {
+        matches!(self.stage, Stage::Delete(_))
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        let of_key = |key: &Vec<u8>| size_of::<Ranked>() + key.len();
+        match &self.stage {
+            Stage::List | Stage::Describe | Stage::Rank { .. } => 0,
+            Stage::Fetch { page, .. } => page.iter().map(|hit| of_key(&hit.key)).sum(),
+            Stage::Collect(from) => from.values().map(of_key).sum(),
+            Stage::Delete(keys) => keys.values().flatten().map(of_key).sum(),
+        }
+    }
+
+    /// The commands of its next round. There is at least one.
+    pub(crate) fn questions(&self, args: &Args<'_>) -> Vec<Question> {
+        let step = |partition, plan: &Plan<'_>| {
+            let plan = plan.encode();
+            let head = [SEARCH_STEP.name.as_bytes(), &plan, args.get(1).unwrap_or_default()];
+            let query = args.iter().skip(2).filter(|_| self.id == FT_SEARCH);
+            Question::new(partition, &SEARCH_STEP, head.into_iter().chain(query))
+        };
+        let first = self.partitioning.first();
+        let each = |plan| self.partitioning.each_partition().map(|id| step(id, &plan)).collect();
+        match &self.stage {
+            Stage::List => vec![step(first, &Plan::List)],
+            Stage::Describe => each(Plan::Describe),
+            Stage::Rank { .. } if self.partitioning.partitions() == 1 => each(Plan::Page),
+            Stage::Rank { statistics, with_contents } => {
+                each(Plan::Rank { statistics: statistics.clone(), with_contents: *with_contents })
+            }
+            Stage::Fetch { page, .. } => {
+                let homes = self.by_home(page).into_iter();
+                homes.map(|(id, hits)| step(id, &Plan::Fetch(hits))).collect()
+            }
+            Stage::Collect(from) => {
+                let count = DELETED_AT_ONCE.div_ceil(from.len()) as u32;
+                from.iter().map(|(id, from)| step(*id, &Plan::Keys { from, count })).collect()
+            }
+            Stage::Delete(keys) => {
+                let unlink = |(id, keys): (&PartitionId, &Vec<Vec<u8>>)| {
+                    let words = [&b"UNLINK"[..]].into_iter().chain(keys.iter().map(Vec::as_slice));
+                    Question::new(*id, UNLINK.spec(), words)
+                };
+                keys.iter().map(unlink).collect()
+            }
+        }
+    }
+
+    /// Takes the replies to a round. `may_use` tells whether its user has rights on some prefixes.
+    pub(crate) fn take(
+        &mut self,
+        mut replies: Vec<&[u8]>,
+        args: &Args<'_>,
+        may_use: impl FnOnce(&[&[u8]]) -> bool,
+        flaw: Flaw,
+    ) -> Result<Next, Malformed> {
+        let is_error = |reply: &&[u8]| reply.starts_with(b"-");
+        if planted!(SearchSkipsFailedPartition, flaw) && !replies.iter().all(is_error) {
+            replies.retain(|reply| !is_error(reply));
+        }
+        if let Some(error) = replies.iter().copied().find(is_error) {
+            return Ok(Next::Failed(error.to_vec()));
+        }
+        match &self.stage {
+            Stage::List => return Ok(Next::Reply(replies.concat())),
+            Stage::Delete(keys) => {
+                // The least name after the last deleted one.
+                let next =
+                    |keys: &[Vec<u8>]| [keys.last().map_or(&[][..], Vec::as_slice), &[0]].concat();
+                self.stage =
+                    Stage::Collect(keys.iter().map(|(id, keys)| (*id, next(keys))).collect());
+                return Ok(Next::Round);
+            }
+            Stage::Describe | Stage::Rank { .. } | Stage::Fetch { .. } | Stage::Collect(_) => {}
+        }
+        let decoded = replies.iter().map(|reply| Report::decode(reply));
+        let reports: Vec<Report<'_>> =
+            decoded.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+        let Some(identity) = reports.first().map(|report| report.identity) else {
+            return Ok(Next::Reply(Self::without_index(self.id, args, self.proto)));
+        };
+        let fingerprint = *self.fingerprint.get_or_insert(identity.fingerprint);
+        let is_same = |report: &Report<'_>| report.identity.fingerprint == fingerprint;
+        if reports.len() < replies.len() || !reports.iter().all(is_same) {
+            return Ok(Next::Replaced);
+        }
+        if !may_use(&identity.prefixes()) {
+            return Ok(Next::Denied);
+        }
+        let built = reports.iter().filter_map(|report| match report.finding {
+            Finding::Building(percent) => Some(percent),
+            _ => None,
+        });
+        match built.min() {
+            Some(percent) => Ok(Next::Building(percent)),
+            None => self.advance(reports, args),
+        }
+    }
+
+    /// Goes on with the reports of all partitions, which agree on a complete index.
+    fn advance(&mut self, reports: Vec<Report<'_>>, args: &Args<'_>) -> Result<Next, Malformed> {
+        let request = || request_in(args).map_err(|_| Malformed);
+        match core::mem::replace(&mut self.stage, Stage::List) {
+            Stage::Describe if self.id == DROP => Ok(Next::Drop),
+            Stage::Describe => self.describe(reports),
+            Stage::Rank { statistics, .. } => self.rank(reports, statistics, &request()?),
+            Stage::Fetch { statistics, total, page } => {
+                if reports.iter().any(|report| matches!(report.finding, Finding::Changed)) {
+                    self.stage = Stage::Rank { statistics, with_contents: true };
+                    return Ok(Next::Round);
+                }
+                self.end_fetch(reports, total, &page, &request()?)
+            }
+            Stage::Collect(from) => self.collect(reports, from.into_keys()),
+            Stage::List | Stage::Delete(_) => unreachable!("their replies are no reports"),
+        }
+    }
+
+    fn describe(&self, reports: Vec<Report<'_>>) -> Result<Next, Malformed> {
+        let descriptions = reports.into_iter().filter_map(|report| match report.finding {
+            Finding::Description(description) => Some(description),
+            _ => None,
+        });
+        let all = descriptions.reduce(Description::plus).ok_or(Malformed)?;
+        self.reply_with(|reply| all.put(reply))
+    }
+
+    fn rank(
+        &mut self,
+        reports: Vec<Report<'_>>,
+        statistics: Option<Statistics>,
+        request: &Request<'_>,
+    ) -> Result<Next, Malformed> {
+        let mut collected: Option<Statistics> = None;
+        let mut ranking = Ranking::default();
+        let mut contents = BTreeMap::new();
+        for Report { finding, mut parts, .. } in reports {
+            match finding {
+                Finding::Page => return Ok(Next::Reply(parts.encoded().to_vec())),
+                Finding::Statistics(own) => collected.get_or_insert_default().add(&own),
+                Finding::Hits(own) => {
+                    let keys = own.hits.iter().map(|hit| hit.key);
+                    contents.extend(keys.zip(core::iter::from_fn(|| parts.next_encoded())));
+                    ranking.add(own);
+                }
+                _ => return Err(Malformed),
+            }
+        }
+        if collected.is_some() {
+            self.stage = Stage::Rank { statistics: collected, with_contents: false };
+            return Ok(Next::Round);
+        }
+        if let Err(error) = ranking.cut_page(request) {
+            return Ok(Next::Reply(reply_of(self.proto, |reply| put_error(&error, reply))));
+        }
+        if !request.has_contents || ranking.hits.is_empty() || !contents.is_empty() {
+            return self.reply_with_page(&ranking, request, &contents);
+        }
+        let ranked = |hit: &Hit<'_>| Ranked {
+            key: hit.key.to_vec(),
+            version: hit.version,
+            score: hit.score,
+        };
+        let page = ranking.hits.iter().map(ranked).collect();
+        self.stage = Stage::Fetch { statistics, total: ranking.total, page };
+        Ok(Next::Round)
+    }
+
+    fn end_fetch(
+        &self,
+        reports: Vec<Report<'_>>,
+        total: u64,
+        page: &[Ranked],
+        request: &Request<'_>,
+    ) -> Result<Next, Malformed> {
+        let mut contents = BTreeMap::new();
+        for (hits, Report { mut parts, .. }) in self.by_home(page).into_values().zip(reports) {
+            let keys = hits.iter().map(|hit| hit.key);
+            contents.extend(keys.zip(core::iter::from_fn(|| parts.next_encoded())));
+        }
+        let mut ranking = Ranking::default();
+        ranking.total = total;
+        for ranked in page {
+            let mut hit = Hit::default();
+            hit.key = &ranked.key;
+            hit.score = ranked.score;
+            ranking.hits.push(hit);
+        }
+        self.reply_with_page(&ranking, request, &contents)
+    }
+
+    fn collect(
+        &mut self,
+        reports: Vec<Report<'_>>,
+        asked: impl Iterator<Item = PartitionId>,
+    ) -> Result<Next, Malformed> {
+        let mut doomed = BTreeMap::new();
+        for (id, report) in asked.zip(reports) {
+            let Finding::Keys(keys) = report.finding else { return Err(Malformed) };
+            if !keys.is_empty() {
+                doomed.insert(id, keys.into_iter().map(<[u8]>::to_vec).collect());
+            }
+        }
+        if doomed.is_empty() {
+            return Ok(Next::Drop);
+        }
+        self.stage = Stage::Delete(doomed);
+        Ok(Next::Round)
+    }
+
+    fn by_home<'p>(&self, page: &'p [Ranked]) -> BTreeMap<PartitionId, Vec<Wanted<'p>>> {
+        let mut homes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for Ranked { key, version, .. } in page {
+            let home = self.partitioning.home_of(Key { keyspace: INDEXED_KEYSPACE, name: key });
+            homes.entry(home).or_default().push(Wanted { key, version: *version });
+        }
+        homes
+    }
+
+    fn reply_with_page(
+        &self,
+        page: &Ranking<'_>,
+        request: &Request<'_>,
+        contents: &BTreeMap<&[u8], &[u8]>,
+    ) -> Result<Next, Malformed> {
+        self.reply_with(|reply| {
+            put_page(page, request, reply, |key, reply| {
+                contents.get(key).map(|fields| reply.raw(fields)).ok_or(Malformed)
+            })
+        })
+    }
+
+    fn reply_with(
+        &self,
+        put: impl FnOnce(&mut Reply<'_>) -> Result<(), Malformed>,
+    ) -> Result<Next, Malformed> {
+        let mut bytes = Vec::new();
+        let error =
+            Reply::new(&mut bytes, self.proto).within(self.most).bounded(|it| put(it).err());
+        error.map_or(Ok(Next::Reply(bytes)), Err)
+    }
+}
+
+impl Question {
+    fn new<'w>(
+        partition: PartitionId,
+        spec: &'static Spec,
+        words: impl Iterator<Item = &'w [u8]>,
+    ) -> Self {
+        let words: Vec<&[u8]> = words.collect();
+        let args = ArgsBuffer::default().compose(&mut Vec::new(), &words).encoded();
+        Self { partition, spec, args }
+    }
+}
+
+fn request_in<'a>(args: &Args<'a>) -> Result<Request<'a>, driftless_search::Error> {
+    Request::parse(&args.iter().skip(2).collect::<Vec<_>>())
+}
+
+fn reply_of(proto: Proto, put: impl FnOnce(&mut Reply<'_>)) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    put(&mut Reply::new(&mut bytes, proto));
+    bytes
+}

@@ -1,0 +1,113 @@
+//! What the engine of a client wants from a partition in one round.
+
+use alloc::vec::Vec;
+
+use driftless_search::Statistics;
+
+use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32, put_u64};
+
+const LIST: u8 = 0;
+const DESCRIBE: u8 = 1;
+const PAGE: u8 = 2;
+const RANK: u8 = 3;
+const FETCH: u8 = 4;
+const KEYS: u8 = 5;
+
+/// The first argument of a step.
+#[derive(Debug)]
+pub(super) enum Plan<'a> {
+    /// The names of all indexes.
+    List,
+    /// The definition and the size of one.
+    Describe,
+    /// The whole reply to a search, because there is no other partition.
+    Page,
+    /// Its best hits. If those need statistics that the plan lacks, it sends its own instead.
+    Rank { statistics: Option<Statistics>, with_contents: bool },
+    /// The contents of hits, unless any of them has changed.
+    Fetch(Vec<Wanted<'a>>),
+    /// The first indexed keys from a name on.
+    Keys { from: &'a [u8], count: u32 },
+}
+
+/// A hit as it was ranked.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wanted<'a> {
+    pub(super) key: &'a [u8],
+    pub(super) version: u64,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let out = &mut bytes;
+        match self {
+            Self::List => put_u8(out, LIST),
+            Self::Describe => put_u8(out, DESCRIBE),
+            Self::Page => put_u8(out, PAGE),
+            Self::Rank { statistics, with_contents } => {
+                put_u8(out, RANK);
+                put_u8(out, (*with_contents).into());
+                if let Some(statistics) = statistics {
+                    put_statistics(statistics, out);
+                }
+            }
+            Self::Fetch(hits) => {
+                put_u8(out, FETCH);
+                for hit in hits {
+                    put_short(out, hit.key);
+                    put_u64(out, hit.version);
+                }
+            }
+            Self::Keys { from, count } => {
+                put_u8(out, KEYS);
+                put_u32(out, *count);
+                out.extend_from_slice(from);
+            }
+        }
+        bytes
+    }
+
+    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        Ok(match reader.u8()? {
+            LIST => Self::List,
+            DESCRIBE => Self::Describe,
+            PAGE => Self::Page,
+            RANK => {
+                let with_contents = reader.u8()? != 0;
+                let statistics =
+                    (!reader.is_empty()).then(|| take_statistics(reader)).transpose()?;
+                Self::Rank { statistics, with_contents }
+            }
+            FETCH => {
+                let mut hits = Vec::new();
+                while !reader.is_empty() {
+                    hits.push(Wanted { key: reader.short()?, version: reader.u64()? });
+                }
+                Self::Fetch(hits)
+            }
+            KEYS => Self::Keys { count: reader.u32()?, from: reader.rest() },
+            _ => return Err(Malformed),
+        })
+    }
+}
+
+pub(super) fn put_statistics(statistics: &Statistics, out: &mut Vec<u8>) {
+    put_u64(out, statistics.documents);
+    put_u64(out, statistics.words);
+    for count in &statistics.matches {
+        put_u64(out, *count);
+    }
+}
+
+/// They last to the end.
+pub(super) fn take_statistics(mut reader: Reader<'_>) -> Result<Statistics, Malformed> {
+    let mut statistics = Statistics::default();
+    statistics.documents = reader.u64()?;
+    statistics.words = reader.u64()?;
+    while !reader.is_empty() {
+        statistics.matches.push(reader.u64()?);
+    }
+    Ok(statistics)
+}

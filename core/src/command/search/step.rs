@@ -1,0 +1,180 @@
+//! What one partition does in a round of an inquiry. It is an ordinary read.
+//!
+//! The replica runs it only while its indexes have all applied writes. A long one leaves with a
+//! clone of its index, and needs nothing else of the store.
+
+use alloc::vec::Vec;
+
+use driftless_json::Steps;
+use driftless_search::{Error, Moment, Query, Request, Statistics};
+
+use crate::command::run::{Done, Run, Stop, View};
+use crate::command::search::finding::Finding;
+use crate::command::search::info::{Description, Failure};
+use crate::command::search::page::put_page;
+use crate::command::search::plan::{Plan, Wanted};
+use crate::command::search::{FT_SEARCH, SEARCH_STEPS_AN_ITEM, put_error};
+use crate::command::spec::Spec;
+use crate::resp::{Args, Reply};
+use crate::store::{Document, IndexState, SearchIndex, Sorted};
+
+/// `search_step plan index [argument of FT.SEARCH ...]`. Its row is not in the table, so only an
+/// engine can send it.
+pub(crate) static SEARCH_STEP: Spec = Spec {
+    name: "search_step",
+    arity: -3,
+    run: Run::Read(step),
+    categories: 0,
+    ..*FT_SEARCH.spec()
+};
+
+const NO_MEMORY: &str = "OOM the index does not fit into the memory of a node; \
+                         it is built again once there is room";
+/// An engine may run the steps of many partitions in one turn, so each gets this part of it.
+const PART_OF_TURN: u64 = 4;
+
+type Reader<'a> = driftless_search::Reader<'a, Sorted, Document>;
+
+/// The name of the index that a command reads, if it is a step.
+pub(crate) fn index_of_step<'a>(spec: &Spec, args: &Args<'a>) -> Option<&'a [u8]> {
+    args.get(2).filter(|_| spec.id == FT_SEARCH)
+}
+
+fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let plan = Plan::decode(args.at(1)).map_err(|_| "ERR malformed step of a search")?;
+    if matches!(plan, Plan::List) {
+        reply.array(view.store.indexes().count());
+        view.store.indexes().for_each(|index| reply.bulk(index.name));
+        return Ok(());
+    }
+    let Some(index) = view.store.index(args.at(2)) else {
+        reply.null();
+        return Ok(());
+    };
+    match index.state() {
+        _ if matches!(plan, Plan::Describe) => {}
+        IndexState::Ready => {}
+        IndexState::OutOfMemory => return Err(NO_MEMORY.into()),
+        IndexState::Building => {
+            Finding::Building(index.percent()).put(index, 0, reply);
+            return Ok(());
+        }
+    }
+    let start = reply.bytes_len();
+    let Err(error) = carry_out(&plan, index, args, view, reply) else { return Ok(()) };
+    reply.truncate(start);
+    match error {
+        Error::Pause => return Err(Stop::Long),
+        Error::Overdue => return Err(Stop::Overdue),
+        error => put_error(&error, reply),
+    }
+    Ok(())
+}
+
+fn carry_out(
+    plan: &Plan<'_>,
+    index: &SearchIndex,
+    args: &Args<'_>,
+    view: &View<'_>,
+    reply: &mut Reply<'_>,
+) -> Result<(), Error> {
+    let reading = view.reading;
+    let whole_turn = (reading.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM);
+    let pause = if matches!(plan, Plan::Page) { whole_turn } else { whole_turn / PART_OF_TURN };
+    let steps = &mut Steps::new(pause);
+    let moment = Moment::new(reading.log.0, reading.clock.0.saturating_sub(reading.log.0));
+    if let Plan::Describe | Plan::Keys { .. } = plan {
+        let reader = &mut index.contents.reader(moment, steps)?;
+        let finding = match plan {
+            Plan::Keys { from, count } => Finding::Keys(reader.keys_from(from, *count as usize)?),
+            _ => Finding::Description(describe(index, reader)?),
+        };
+        finding.put(index, 0, reply);
+        return Ok(());
+    }
+
+    let request = &Request::parse(&args.iter().skip(3).collect::<Vec<_>>())?;
+    let query = &Query::parse(request, index.contents.definition(), steps)?;
+    let reader = index.contents.reader(moment, steps)?;
+    let mut search = Search { index, reader, request, query };
+    match plan {
+        Plan::Rank { statistics, with_contents } => {
+            search.rank(statistics.as_ref(), *with_contents, reply)
+        }
+        Plan::Fetch(hits) => search.fetch(hits, reply),
+        Plan::Page => search.page(reply),
+        Plan::List | Plan::Describe | Plan::Keys { .. } => unreachable!("they need no query"),
+    }
+}
+
+fn describe(index: &SearchIndex, reader: &mut Reader<'_>) -> Result<Description, Error> {
+    let failure = reader.first_failure()?;
+    Ok(Description {
+        stored: (*index.stored).clone(),
+        state: index.state(),
+        percent: index.percent(),
+        documents: reader.counts().documents,
+        failures: reader.counts().failures,
+        memory: index.contents.memory() as u64,
+        failure: failure.map(|it| Failure { key: it.key.to_vec(), reason: it.reason.into() }),
+    })
+}
+
+/// One query in one partition.
+struct Search<'a> {
+    index: &'a SearchIndex,
+    reader: Reader<'a>,
+    request: &'a Request<'a>,
+    query: &'a Query<'a>,
+}
+
+impl Search<'_> {
+    fn page(&mut self, reply: &mut Reply<'_>) -> Result<(), Error> {
+        let statistics = self.reader.statistics(self.query)?;
+        let mut ranking = self.reader.rank(self.query, &statistics)?;
+        ranking.cut_page(self.request)?;
+        Finding::Page.put(self.index, 1, reply);
+        put_page(&ranking, self.request, reply, |key, reply| self.put_contents(key, reply))
+    }
+
+    fn rank(
+        &mut self,
+        statistics: Option<&Statistics>,
+        with_contents: bool,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Error> {
+        if statistics.is_none() && self.query.needs_statistics() {
+            Finding::Statistics(self.reader.statistics(self.query)?).put(self.index, 0, reply);
+            return Ok(());
+        }
+        let ranking = self.reader.rank(self.query, statistics.unwrap_or(&Statistics::default()))?;
+        let shown = ranking.hits.iter().filter(|_| with_contents);
+        let keys: Vec<&[u8]> = shown.map(|hit| hit.key).collect();
+        Finding::Hits(ranking).put(self.index, keys.len(), reply);
+        keys.into_iter().try_for_each(|key| self.put_contents(key, reply))
+    }
+
+    fn fetch(&mut self, hits: &[Wanted<'_>], reply: &mut Reply<'_>) -> Result<(), Error> {
+        for hit in hits {
+            if self.reader.version_of(hit.key)? != Some(hit.version) {
+                Finding::Changed.put(self.index, 0, reply);
+                return Ok(());
+            }
+        }
+        Finding::Contents.put(self.index, hits.len(), reply);
+        hits.iter().try_for_each(|hit| self.put_contents(hit.key, reply))
+    }
+
+    fn put_contents(&mut self, key: &[u8], reply: &mut Reply<'_>) -> Result<(), Error> {
+        if reply.is_spent() {
+            return Ok(());
+        }
+        let contents = self.reader.contents(self.query, key)?;
+        reply.map(contents.len());
+        for content in contents {
+            reply.bulk(content.name);
+            reply.bulk(&content.value);
+        }
+        Ok(())
+    }
+}

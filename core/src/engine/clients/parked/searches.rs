@@ -1,0 +1,269 @@
+//! Drives the commands on search indexes, round by round. [`Inquiry`] says what each round asks.
+//!
+//! A step is an ordinary read, and partitions keep no state between rounds. So a command survives a
+//! failover.
+//!
+//! **Invariant: all rounds of a reply ask one partitioning.** A command rests while a resharding
+//! switches, and then begins again.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::command::access::Denied;
+use crate::command::connection::{Refusals, put_denied};
+use crate::command::{Inquiry, Merge, Question, SearchNext as Next, each_reply};
+use crate::context::Context;
+use crate::engine::clients::reshard::Resharding;
+use crate::engine::clients::route::router::{Router, refuses_copies};
+use crate::engine::clients::users::Users;
+use crate::engine::clients::{Asked, StoredCommand};
+use crate::engine::partitions::Partitions;
+use crate::ids::ClientId;
+use crate::message::Agreed;
+use crate::resp::{ArgsBuffer, Reply};
+use crate::ring::Level;
+use crate::session::{LOST, PARTIAL, Parked};
+use crate::store::INDEXED_KEYSPACE;
+use crate::time::{Instant, Span};
+
+/// The time before a command asks again for an index that is being built. It doubles.
+const FIRST_PAUSE: Span = Span::millis(1);
+const LONGEST_PAUSE: Span = Span::millis(64);
+/// The rounds that begin in one turn. Each step here may take a part of a turn.
+const ROUNDS_A_TURN: usize = 4;
+
+const REPLACED: &str = "TRYAGAIN The index is being created or dropped";
+
+/// The open commands of one engine's clients.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Searches {
+    open: BTreeMap<ClientId, Search>,
+    /// Those that wait only for the time of their next round.
+    unsent: BTreeSet<(Instant, ClientId)>,
+}
+
+#[derive(Debug)]
+struct Search {
+    command: StoredCommand,
+    inquiry: Inquiry,
+    /// Whether a round is on its way.
+    is_asking: bool,
+    /// Whether DD may have deleted keys.
+    has_deleted: bool,
+    /// When it first had to pause, the length of its last pause, and the end of that.
+    paused_since: Option<Instant>,
+    pause: Span,
+    not_before: Instant,
+}
+
+impl Searches {
+    /// Parks a command. It begins after the earlier replies of its client.
+    pub(in crate::engine::clients) fn begin(
+        &mut self,
+        asked: &Asked<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ref args, ticket, proto, .. } = *asked;
+        if asked.keyspace != INDEXED_KEYSPACE || context.ring.level() < Level::RELEASE_0_7 {
+            return context.reply_bytes(ticket, &Inquiry::without_index(spec.id, args, proto));
+        }
+        if refuses_copies(asked, context.partitioning.partitions() as usize, context) {
+            return;
+        }
+        let inquiry = match inquiry_of(asked, context) {
+            Ok(inquiry) => inquiry,
+            Err(error) => return context.reply_bytes(ticket, &error),
+        };
+        let command = StoredCommand::new(asked);
+        context.sessions.room.take(command.memory());
+        context.sessions.park(ticket, Parked::Search);
+        let search = Search {
+            command,
+            inquiry,
+            is_asking: false,
+            has_deleted: false,
+            paused_since: None,
+            pause: FIRST_PAUSE,
+            not_before: Instant(0),
+        };
+        self.open.insert(ticket.client, search);
+    }
+
+    /// The next round of a client can begin, after its pause.
+    pub(super) fn start(&mut self, client: ClientId, now: Instant) {
+        self.unsent.insert((self.open[&client].not_before.max(now), client));
+    }
+
+    /// When a turn is needed even if nothing arrives.
+    #[inline]
+    pub(in crate::engine) fn wake(&self, is_paused: bool) -> Option<Instant> {
+        self.unsent.first().filter(|_| !is_paused).map(|(at, _)| *at)
+    }
+
+    /// Begins the rounds of this turn.
+    #[inline]
+    pub(in crate::engine) fn go_on(
+        &mut self,
+        router: &Router,
+        resharding: &Resharding,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        for _ in 0..ROUNDS_A_TURN.min(self.unsent.len()) {
+            if self.wake(resharding.is_paused(now)).is_none_or(|at| at > now) {
+                break;
+            }
+            let (_, client) = self.unsent.pop_first().expect("it was just seen");
+            self.open
+                .get_mut(&client)
+                .expect("an unsent one is open")
+                .ask(router, partitions, context);
+        }
+    }
+
+    /// Takes the replies to a round. Returns an FT.DROPINDEX that the partitions can apply now.
+    pub(super) fn take(
+        &mut self,
+        client: ClientId,
+        replies: &[u8],
+        users: &Users,
+        refusals: &mut Refusals,
+        context: &mut Context<'_>,
+    ) -> Option<StoredCommand> {
+        let mut search = self.open.remove(&client).expect("it was parked here");
+        let ticket = search.command.ticket;
+        let reply = match search.take(replies, users, context) {
+            Next::Round => None,
+            Next::Building(percent) => search.pause(context, |reply| {
+                reply.error_format(format_args!(
+                    "TRYAGAIN The index is being built: {percent}% done"
+                ));
+            }),
+            Next::Replaced => search.pause(context, |reply| reply.error(REPLACED)),
+            Next::Denied => Some(search.deny(refusals, context)),
+            Next::Drop => return Some(search.command),
+            Next::Reply(reply) => Some(reply),
+            Next::Failed(error) => Some(search.failure(error)),
+        };
+        if let Some(reply) = reply {
+            context.reply_bytes(ticket, &reply);
+        } else {
+            context.sessions.room.take(search.inquiry.memory());
+            context.sessions.park(ticket, Parked::Search);
+            self.open.insert(client, search);
+        }
+        None
+    }
+
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.open.remove(&client);
+        self.unsent.retain(|(_, other)| *other != client);
+    }
+
+    /// The number of commands that have no round on its way.
+    pub(in crate::engine::clients) fn resting(&self) -> usize {
+        self.open.values().filter(|search| !search.is_asking).count()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.open.values().map(|search| search.command.memory() + search.inquiry.memory()).sum()
+    }
+}
+
+impl Search {
+    /// Sends the questions of the next round.
+    fn ask(&mut self, router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
+        assert!(!self.is_asking, "a round begins after the last one has ended");
+        self.is_asking = true;
+        if self.inquiry.partitioning() != context.partitioning {
+            self.restart(context);
+        }
+        self.has_deleted |= self.inquiry.is_deleting();
+        let StoredCommand { ticket, keyspace, proto, .. } = self.command;
+        let mut buffer = ArgsBuffer::default();
+        let questions = self.inquiry.questions(&self.command.args(&mut buffer));
+        let gather =
+            context.sessions.split(ticket, Merge::Concat, proto, questions.len(), Vec::new());
+        gather.expect("its client is connected").keep_apart(context.config.limits.result_bytes);
+        for (part, Question { partition, spec, args }) in (0..).zip(questions) {
+            let args = buffer.decode(&args).expect("it was encoded here");
+            let agreed = Agreed::default();
+            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+            router.ask(partition, &asked, part, &args, partitions, context);
+        }
+    }
+
+    fn take(&mut self, replies: &[u8], users: &Users, context: &Context<'_>) -> Next {
+        assert!(core::mem::take(&mut self.is_asking), "only a round has replies");
+        if self.inquiry.partitioning() != context.partitioning {
+            return Next::Round;
+        }
+        let client = context.sessions.client(self.command.ticket.client);
+        let connection = &client.expect("its command is open").connection;
+        let user = &connection.account.as_ref().unwrap_or(users.accounts.default_account()).user;
+        let spec = self.command.spec;
+        let writes = self.inquiry.writes_keys();
+        let may_use = |prefixes: &[&[u8]]| {
+            connection.is_of_node || user.may_use_prefixes(spec, prefixes, writes)
+        };
+        let mut buffer = ArgsBuffer::default();
+        let args = self.command.args(&mut buffer);
+        let next = self.inquiry.take(each_reply(replies).collect(), &args, may_use, context.flaw);
+        next.expect("partitions reply as their plans say")
+    }
+
+    fn restart(&mut self, context: &Context<'_>) {
+        let inquiry = inquiry_of(&self.command.asked(&mut ArgsBuffer::default()), context);
+        self.inquiry = inquiry.expect("its arguments were checked");
+    }
+
+    /// Begins again after a pause. Returns the error of `give_up` once its patience is over.
+    fn pause(
+        &mut self,
+        context: &Context<'_>,
+        give_up: impl FnOnce(&mut Reply<'_>),
+    ) -> Option<Vec<u8>> {
+        let now = context.now.mono;
+        if now.since(*self.paused_since.get_or_insert(now)) >= context.config.timing.patience {
+            let mut error = Vec::new();
+            give_up(&mut Reply::new(&mut error, self.command.proto));
+            return Some(self.failure(error));
+        }
+        self.not_before = now.plus(self.pause);
+        self.pause = Span(2 * self.pause.0).min(LONGEST_PAUSE);
+        self.restart(context);
+        None
+    }
+
+    fn deny(&self, refusals: &mut Refusals, context: &Context<'_>) -> Vec<u8> {
+        let StoredCommand { spec, ticket, proto, .. } = self.command;
+        let connection = &context.sessions.client(ticket.client).expect("it is open").connection;
+        let denied = Denied::Key(1);
+        let mut buffer = ArgsBuffer::default();
+        refusals.note_command(
+            spec,
+            &self.command.args(&mut buffer),
+            denied,
+            connection,
+            context.now,
+        );
+        let mut error = Vec::new();
+        put_denied(spec, denied, connection.user(), &mut Reply::new(&mut error, proto));
+        error
+    }
+
+    /// An error may claim that nothing was done, which is wrong once keys are deleted.
+    fn failure(&self, error: Vec<u8>) -> Vec<u8> {
+        if self.has_deleted && error != LOST {
+            [b"-", PARTIAL, &error[1..]].concat()
+        } else {
+            error
+        }
+    }
+}
+
+fn inquiry_of(asked: &Asked<'_>, context: &Context<'_>) -> Result<Inquiry, Vec<u8>> {
+    let most = context.config.limits.result_bytes;
+    Inquiry::begin(asked.spec, &asked.args, *context.partitioning, asked.proto, most)
+}
