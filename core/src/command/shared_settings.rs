@@ -20,7 +20,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs(
             "server",
             "0.1.0",
-            "Returns the settings of the cluster, and those in the command.",
+            "Returns `notify-keyspace-events`, and repeats the pairs in the command.",
             "O(N) where N is the number of settings in the command.",
         )
         .arguments(&[Argument::block(
@@ -31,11 +31,18 @@ pub(super) const ROWS: &[Spec] = &[
         .multiple()]),
     Spec::new("config|setshared", -4, Run::Write(set), OPERATOR | WRITE)
         .scope(Scope::EveryWrite(Merge::AllOk))
-        .docs("server", "0.1.0", "Changes a setting on all nodes, as CONFIG SET does.", "O(1)")
+        .docs(
+            "server",
+            "0.1.0",
+            "Sets `notify-keyspace-events` on all nodes. It takes no other parameter.",
+            "O(1)",
+        )
         .arguments(&[Argument::string("parameter"), Argument::string("value")]),
 ];
 
 const ALONE: &str = "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - it concerns all nodes: set it by itself";
+const OTHER: &str =
+    "ERR CONFIG SETSHARED takes only notify-keyspace-events: use CONFIG SET for other parameters";
 const LETTER: &str = "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 
 /// CONFIG GETSHARED [parameter value ...]: adds the setting to those that the engine has found.
@@ -58,7 +65,12 @@ fn get<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> 
 /// CONFIG SETSHARED parameter value. An empty value removes the setting, so that writes cost no
 /// more than before.
 fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    if args.len() != 4 || !args.at(2).eq_ignore_ascii_case(EVENTS.as_bytes()) {
+    let mut names = args.iter().skip(2).step_by(2);
+    if !names.any(|name| name.eq_ignore_ascii_case(EVENTS.as_bytes())) {
+        return Err(Stop::Error(OTHER));
+    }
+    // A CONFIG SET with further settings arrives here too.
+    if args.len() != 4 {
         return Err(Stop::Error(ALONE));
     }
     let text = EventClasses::parse(args.at(3)).ok_or(LETTER)?.text();
