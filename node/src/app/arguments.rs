@@ -20,6 +20,11 @@ const HISTORY: &str = "DRIFTLESS_HISTORY";
 /// Variables of the project's tests begin with this.
 const OF_TESTS: &str = "DRIFTLESS_TEST_";
 const BYTE_ORDER_MARK: &str = "\u{feff}";
+/// Subcommands that people try for a backup.
+const BACKUP_WORDS: [&str; 6] = ["backup", "backups", "bgsave", "dump", "save", "snapshot"];
+const BACKUP_TIPS: &str =
+    "  tip: `driftless cli --save FILE` writes a backup, and `driftless cli --load FILE` loads it
+  tip: `driftless serve --backup-dir DIR` lets a node write backups by itself";
 
 /// Parses the command line, or ends the process with an error.
 pub(super) fn parse<T: Parser>() -> T {
@@ -38,11 +43,22 @@ pub(super) fn parse<T: Parser>() -> T {
             let text = "a URL is not expected here: name a cluster with -u URL";
             command.error(error.kind(), text).exit()
         }
+        _ if asks_for_backup(&words, &error) => {
+            let name = words[1].display();
+            let text = format!("unrecognized subcommand '{name}'\n\n{BACKUP_TIPS}");
+            command.error(error.kind(), text).exit()
+        }
         _ => match meant_for_redis(&words, &error) {
             Some(text) => command.error(error.kind(), text).exit(),
             None => error.exit(),
         },
     })
+}
+
+/// Whether the unknown subcommand is a word for a backup.
+fn asks_for_backup(words: &[OsString], error: &clap::Error) -> bool {
+    let is_for_backup = |word: &OsString| BACKUP_WORDS.iter().any(|it| word == it);
+    error.kind() == ErrorKind::InvalidSubcommand && words.get(1).is_some_and(is_for_backup)
 }
 
 /// The error for `serve` with a directive or a file of Redis.

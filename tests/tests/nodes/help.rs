@@ -50,6 +50,30 @@ fn help_explains_subcommands_commands_and_settings() {
 }
 
 #[test]
+fn a_guess_at_a_command_for_backups_gets_the_real_one() {
+    for line in ["backup", "backup keys.rdb", "save --help"] {
+        let complaint = run(line).unwrap_err();
+        assert!(complaint.contains("`driftless cli --save FILE` writes a backup"), "{complaint}");
+    }
+    assert!(!run("fly").unwrap_err().contains("--save"));
+}
+
+#[test]
+fn config_setshared_says_what_it_takes() {
+    assert!(run("help config setshared").unwrap().contains("Sets `notify-keyspace-events` "));
+    let cluster = Cluster::start(1, &[]);
+    let port = cluster.address(0).port().to_string();
+    for (line, answer) in [
+        ("config setshared maxmemory 1gb", "SETSHARED takes only notify-keyspace-events"),
+        ("config setshared NOTIFY-keyspace-events KEA", "OK"),
+        ("config set timeout 5 notify-keyspace-events KEA", "set it by itself"),
+    ] {
+        let (said, _) = session(&["-p", &port], line);
+        assert!(said.contains(answer), "{line}: {said}");
+    }
+}
+
+#[test]
 fn both_prompts_answer_help() {
     let cluster = Cluster::start(1, &[]);
     let port = cluster.address(0).port().to_string();
