@@ -41,6 +41,9 @@ pub fn build(name: &str) -> PathBuf {
         // compile most dependencies a second time. This test is empty outside of `cargo madsim`.
         build.args(["--workspace", "--test", "madsim"]);
     }
+    if profile.ends_with("quick") {
+        build.args(["--profile", "quick"]);
+    }
     assert!(build.status().expect("cargo starts").success(), "{name} builds");
     profile.join(name)
 }

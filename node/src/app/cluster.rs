@@ -85,6 +85,7 @@ enum Launch {
 
 /// Starts a cluster, those of its nodes that do not run, or one of them.
 pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
+    super::debug_build::tell_person();
     let dir = &older::folder(&wanted.at.data_dir);
     match wanted.node {
         Some(node) => start_one(node, wanted, dir),

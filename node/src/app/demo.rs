@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::output::Output;
 use super::resp::Answer;
-use super::{Failure, ring};
+use super::{Failure, debug_build, ring};
 use cluster::{COPIES, DemoCluster, NEWCOMER, NODES, PARTITIONS, await_true};
 use load::Load;
 use map::Map;
@@ -37,6 +37,9 @@ const AT_ONCE: usize = 200;
 /// Runs the demonstration. It leaves no process and no file, even after a failure.
 pub(crate) fn run() -> Result<(), Failure> {
     let output = Output::new();
+    if let Some(notice) = debug_build::NOTICE {
+        output.say(notice);
+    }
     let begun = Instant::now();
     let mut demo =
         Demo { cluster: DemoCluster::new()?, map: Map::new(&shared()?), output: &output };

@@ -18,6 +18,7 @@ mod cluster;
 mod config;
 mod connection_file;
 mod contact;
+mod debug_build;
 mod demo;
 mod export;
 mod found;
@@ -337,6 +338,7 @@ fn serve(
     let claim = Claim::new(&settings).holding(lock).with_any_engines(offline::set_engines);
     let report = |stage, settings: &Settings, recovered: &Recovered| match stage {
         Stage::Open => {
+            debug_build::log();
             warn_of_outdated(&recovered.ring, &flags);
             advise(&joined.unwrap_or(recovered.ring), &flags, interactive);
         }

@@ -97,6 +97,7 @@ fn start(words: &[OsString], parent: &mut Option<Parent>) -> Result<(), Failure>
     memory::avoid_huge_pages();
     allow_files();
     config.log_idle();
+    super::debug_build::log();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let served = runtime.block_on(serve(config, users, parent));
     // A load or a save may still run.

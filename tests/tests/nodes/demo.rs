@@ -27,6 +27,7 @@ fn the_demonstration_succeeds_and_a_pipe_gets_plain_text() {
     assert!(output.status.success(), "{said}{complaints}");
     assert!(!said.contains(['\x1b', '\r']) && complaints.is_empty(), "{said}{complaints}");
     assert!(said.contains("\n  lost writes: 0\n"), "{said}");
+    assert_eq!(said.contains("not for measurements"), cfg!(debug_assertions), "{said}");
     for line in [
         "the sum was 5000 in all ",
         "[1]> SADD fruit plum         (integer) 1",

@@ -45,6 +45,7 @@ fn a_start_is_logged_without_warnings() {
     }
     let ready = format!("driftless node 1 of 1 is ready: version {version}, clients on 127.0.0.1:");
     assert!(log.contains(&ready) && log.contains(" log entries read in "), "{log}");
+    assert_eq!(log.contains("not for measurements"), cfg!(debug_assertions), "{log}");
     // A busy disk of the test machine may cause warnings.
     let warnings = log.lines().filter(|line| line.contains("WARN") && !line.contains("the disk"));
     assert_eq!(warnings.count(), 0, "{log}");
