@@ -43,6 +43,7 @@ use tokio::sync::watch;
 
 pub(crate) use announced::{Announced, Schedule, TlsUse};
 pub use backups::{BackupFile, Backups};
+pub(crate) use backups::{BackupListing, ListedBackup};
 pub use door_ports::DoorPorts;
 pub use driftless_core::engine::{Health, Obstacle};
 pub(crate) use early_clients::{EarlyClient, EarlyClients};

@@ -1,6 +1,7 @@
 //! The door for HTTP: keys and values as JSON, the state of the cluster, health checks, metrics,
 //! and the status page.
 
+mod backups;
 mod body;
 mod catch_up;
 mod certificates;
@@ -37,6 +38,7 @@ mod problem;
 mod rights;
 mod ring;
 mod room;
+mod slow_log;
 mod status;
 pub(super) mod tools;
 mod undo;
@@ -98,6 +100,10 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/stats/commands", get(command_stats::command_stats))
         .route("/stats/errors", get(errors::of_node))
         .route("/errors", get(errors::of_cluster))
+        .route("/stats/slow-log", get(slow_log::of_node))
+        .route("/slow-log", get(slow_log::of_cluster))
+        .route("/stats/backups", get(backups::of_node))
+        .route("/backups", get(backups::of_cluster))
         .merge(clients::routes())
         .route("/history", get(history::history))
         .route("/status", get(status::status))

@@ -311,24 +311,37 @@ impl Session {
     /// Like [`Session::scan_page`]. Only the first step of a page can count.
     pub(crate) async fn scan_page_as(
         &mut self,
-        mut counting: Counting,
+        counting: Counting,
         cursor: u64,
         pattern: &[u8],
         count: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
+        self.scan_steps(counting, cursor, pattern, count, u64::MAX).await
+    }
+
+    /// Like [`Session::scan_page_as`], but ends after `most_steps`, even with an empty page.
+    pub(crate) async fn scan_steps(
+        &mut self,
+        mut counting: Counting,
+        cursor: u64,
+        pattern: &[u8],
+        count: u64,
+        most_steps: u64,
+    ) -> Outcome<(u64, Vec<Vec<u8>>)> {
         let mut cursor = cursor;
         let mut found = Vec::new();
         let mut bytes = 0;
-        loop {
+        for _ in 0..most_steps {
             let (next, more) = self.scan_as(counting, cursor, pattern, count).await?;
             bytes += more.iter().map(Vec::len).sum::<usize>();
             found.extend(more);
             cursor = next;
             counting = Counting::Uncounted;
             if cursor == 0 || found.len() as u64 >= count || bytes >= PAGE_BYTES {
-                return Ok((cursor, found));
+                break;
             }
         }
+        Ok((cursor, found))
     }
 
     /// Reads some keys from a cursor on, and returns the next cursor. 0 is the first cursor, and

@@ -21,7 +21,7 @@ use crate::clock;
 use crate::inbox::{Inbox, Note};
 use crate::local_client::LocalClients;
 use crate::settings::{Extras, Settings};
-use crate::status::{BackupFile, NodeStatus};
+use crate::status::{BackupFile, BackupListing, ListedBackup, NodeStatus};
 use folder::Folder;
 use shelf::{Shelf, Stored};
 
@@ -34,6 +34,8 @@ const RETRY_AFTER: Duration = Duration::from_mins(1);
 /// snapshots and the log. It also keeps [`SPARE_BYTES`].
 const ROOM_FOR_KEYS: u64 = 3;
 const SPARE_BYTES: u64 = 128 << 20;
+/// The backups that the status page can list for one node.
+const MOST_LISTED: usize = 100;
 
 /// The task that writes the backups of a node.
 #[derive(Debug)]
@@ -73,6 +75,7 @@ impl Saver {
             saves: Saves::default(),
             last: None,
         };
+        saver.report_files(&[]);
         saver.report();
         saver
     }
@@ -88,6 +91,7 @@ impl Saver {
     pub async fn run(mut self) {
         match self.folder().and_then(|folder| folder.backups()) {
             Ok(mut backups) => {
+                self.report_files(&backups);
                 if let Some(Stored { name, bytes, written_at }) = backups.pop() {
                     self.last = Some(BackupFile { name, bytes, keys: None });
                     self.saves.last_at = Some(written_at);
@@ -145,6 +149,10 @@ impl Saver {
                 if let Err(error) = pruned {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
+                match self.folder().and_then(|it| it.backups()) {
+                    Ok(backups) => self.report_files(&backups),
+                    Err(error) => tracing::warn!(%folder, %error, "cannot list the backups"),
+                }
                 self.saves.written += 1;
                 self.saves.error = None;
                 self.saves.last_at = Some(now);
@@ -201,6 +209,20 @@ impl Saver {
     fn reserve(&self) -> u64 {
         let data = self.status.engines().iter().find_map(|engine| Some(engine.room?.used.data));
         ROOM_FOR_KEYS * data.unwrap_or(0) + SPARE_BYTES
+    }
+
+    /// `backups` has the oldest first.
+    fn report_files(&self, backups: &[Stored]) {
+        let listed = |file: &Stored| ListedBackup {
+            name: file.name.clone(),
+            bytes: file.bytes,
+            at_ms: file.written_at.0,
+        };
+        self.status.backups.note_listing(BackupListing {
+            folder: self.path.display().to_string(),
+            count: backups.len(),
+            files: backups.iter().rev().take(MOST_LISTED).map(listed).collect(),
+        });
     }
 
     fn report(&self) {

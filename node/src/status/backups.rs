@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use driftless_core::command::connection::Saves;
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::lock;
@@ -15,6 +16,7 @@ use crate::overview::BackupFacts;
 pub struct Backups {
     /// `None`: the node has no folder for backups.
     state: Mutex<Option<(Saves, Option<BackupFile>)>>,
+    listing: Mutex<Option<BackupListing>>,
     /// Notified when a client asks for a backup.
     pub wanted: Notify,
     is_wanted_at_shutdown: AtomicBool,
@@ -31,7 +33,35 @@ pub struct BackupFile {
     pub keys: Option<u64>,
 }
 
+/// The backups of a node, as it saw them when it last looked at its folder.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct BackupListing {
+    pub(crate) folder: String,
+    /// The number of all its backups.
+    pub(crate) count: usize,
+    /// The newest of them, the newest first.
+    pub(crate) files: Vec<ListedBackup>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ListedBackup {
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+    /// The Unix time at which it was complete.
+    pub(crate) at_ms: u64,
+}
+
 impl Backups {
+    /// Notes the content of the folder.
+    pub(crate) fn note_listing(&self, listing: BackupListing) {
+        *lock(&self.listing) = Some(listing);
+    }
+
+    /// `None` if the node has no folder for backups.
+    pub(crate) fn listing(&self) -> Option<BackupListing> {
+        lock(&self.listing).clone()
+    }
+
     /// Notes the attempts so far, and the newest file.
     pub fn note(&self, saves: Saves, last: Option<BackupFile>) {
         *lock(&self.state) = Some((saves, last));

@@ -27,6 +27,7 @@ fn the_routes_say_what_is_slow_and_what_is_large() {
     a_sample_of_all_keys_is_exact(http, &mut client);
     a_smaller_sample_is_an_estimate(http);
     a_sample_obeys_the_acl(http, &mut client);
+    a_pattern_selects_keys(http);
     another_keyspace_is_not_left_selected(http, &mut connect(&format!("{url}8")).unwrap());
     the_page_has_all_its_files(http);
 }
@@ -121,6 +122,19 @@ fn a_sample_obeys_the_acl(http: SocketAddr, client: &mut Connection) {
     assert_eq!(ask("ann:a", "prefix=app:&count=50000").json()["keys"], 2);
     assert_eq!(ask("bob:b", "").status, 403);
     assert_eq!(ask("ann:wrong", "prefix=app:").status, 401);
+}
+
+/// The users are those of [`a_sample_obeys_the_acl`].
+fn a_pattern_selects_keys(http: SocketAddr) {
+    let found = get(http, "/keys?pattern=a?p:%FF*").json();
+    assert_eq!(found["keys"], json!([{"percent": "app%3A%FF%3Cb%3E"}]));
+    let unfinished = get(http, "/keys?pattern=missing&count=1").json();
+    assert!(unfinished["count"] == 0 && unfinished["cursor"].is_string(), "{unfinished}");
+    assert_eq!(get(http, "/keys?prefix=missing&count=10").json()["cursor"], Value::Null);
+    let both = get(http, "/keys?prefix=a&pattern=*").json();
+    assert_eq!(both["detail"], "Give `prefix` or `pattern`, not both");
+    let without_scan = [("authorization", "Bearer bob:b")];
+    assert_eq!(request(http, "GET", "/keys?pattern=*", &without_scan, b"").status, 403);
 }
 
 fn another_keyspace_is_not_left_selected(http: SocketAddr, eventual: &mut Connection) {

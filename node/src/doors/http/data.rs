@@ -9,6 +9,7 @@ use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use driftless_core::command::Counting;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -25,6 +26,8 @@ use crate::local_client::{Expiry, KeyRange, starts_with};
 const PAGE: u64 = 100;
 /// Largest number of keys in a page.
 const MOST_PAGE: u64 = 10_000;
+/// Steps of SCAN for a page with a pattern. So a search ends soon after its client has left.
+const MOST_STEPS: u64 = 100;
 /// The media type of stored bytes.
 const BYTES: &str = "application/octet-stream";
 
@@ -43,9 +46,9 @@ pub(super) struct Page {
     cursor: Option<u64>,
     #[serde(default)]
     keyspace: u8,
-    /// It may be any bytes, so [`key::from_query`] reads it.
-    #[serde(rename = "prefix")]
-    _prefix: Option<String>,
+    /// These two may be any bytes, so [`key::from_query`] reads them.
+    prefix: Option<String>,
+    pattern: Option<String>,
     count: Option<u64>,
 }
 
@@ -139,14 +142,22 @@ pub(super) async fn keys(
     headers: HeaderMap,
     page: Result<Query<Page>, QueryRejection>,
 ) -> Result<Json<Value>, Problem> {
-    let Query(Page { cursor, keyspace, count, .. }) =
+    let Query(Page { cursor, keyspace, prefix, pattern, count }) =
         page.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let keyspace = keyspace::numbered(keyspace)?;
     let count = count.unwrap_or(PAGE).clamp(1, MOST_PAGE);
-    let pattern = starts_with(&key::from_query(&uri, "prefix="));
+    let most_steps = if pattern.is_some() { MOST_STEPS } else { u64::MAX };
+    let pattern = match (prefix, pattern) {
+        (_, None) => starts_with(&key::from_query(&uri, "prefix=")),
+        (None, Some(_)) => key::from_query(&uri, "pattern="),
+        (Some(_), Some(_)) => {
+            return Err(Problem::bad_request("Give `prefix` or `pattern`, not both"));
+        }
+    };
+    let cursor = cursor.unwrap_or(0);
     let mut session = sessions.session(&headers).await?;
     keyspace::enter(&mut session, keyspace).await?;
-    let page = session.scan_page(cursor.unwrap_or(0), &pattern, count).await;
+    let page = session.scan_steps(Counting::Counted, cursor, &pattern, count, most_steps).await;
     keyspace::leave(&mut session, keyspace).await?;
     let (cursor, found) = page?;
     value::check_shown(found.iter().map(Vec::as_slice), sessions.bounds())?;

@@ -115,7 +115,8 @@ impl Subscriber {
         }
     }
 
-    /// The newest entries of this node's slow log, if the client may read them.
+    /// The newest entries of this node's slow log, if the client may read them. A page of release
+    /// 0.6.0 that stays open during an upgrade shows these.
     async fn slow_log(&mut self) -> Option<Value> {
         self.sees_slow_log.then_some(())?;
         let mut session = self.sessions.session(&self.headers).await.ok()?;

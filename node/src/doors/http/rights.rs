@@ -20,6 +20,7 @@ impl Right {
     pub(super) const CLIENT_LIST: Self =
         Self { rule: "+client|list", probe: &["CLIENT", "LIST", "TYPE", "master"] };
     pub(super) const INFO: Self = Self { rule: "+info", probe: &["INFO", "server"] };
+    pub(super) const LASTSAVE: Self = Self { rule: "+lastsave", probe: &["LASTSAVE"] };
     pub(super) const SLOWLOG_GET: Self =
         Self { rule: "+slowlog|get", probe: &["SLOWLOG", "GET", "0"] };
 

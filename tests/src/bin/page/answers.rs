@@ -9,6 +9,7 @@ use driftless_tests::info::connect;
 use redis::{Connection, cmd};
 
 use crate::browser::Browser;
+use crate::keys;
 use crate::tabs::{open, pictures_in_both_widths};
 
 /// Markup, an override of the direction, and a control character.
@@ -27,6 +28,7 @@ pub(crate) fn check(browser: &Browser, pictures: &Path) {
     hits(browser, client, pictures);
     let _workers = clients(browser, &cluster, pictures);
     large_keys(browser, client, pictures);
+    keys::many_come_in_pages(browser, client);
     flush(browser, &cluster, client, pictures);
     assert_eq!(browser.count("img"), 0, "users' text stays text");
     without_rights(browser, &cluster, client, pictures);
@@ -112,8 +114,7 @@ fn large_keys(browser: &Browser, client: &mut Connection, pictures: &Path) {
     until("it has more", || (browser.count("#value tbody tr") > 500).then_some(()));
 
     browser.run("document.querySelector('#search select').value = 3");
-    browser.run("document.querySelector('#prefix').value = 'pa'");
-    browser.click("#search button");
+    keys::search(browser, "pa");
     browser.until_text("#found", |text| text == "page");
     browser.click("#found button");
     browser.until_text("#value", |text| text.contains("The first 25,600 of 160,000 bytes."));
@@ -135,7 +136,7 @@ fn flush(browser: &Browser, cluster: &Cluster, client: &mut Connection, pictures
 }
 
 fn without_rights(browser: &Browser, cluster: &Cluster, client: &mut Connection, pictures: &Path) {
-    run(client, &["ACL", "SETUSER", "ann", "on", ">a", "~*", "+@read"]);
+    run(client, &["ACL", "SETUSER", "ann", "on", ">a", "~*", "+@read", "-scan"]);
     run(client, &["ACL", "SETUSER", "default", "resetpass", ">secret"]);
     let client = &mut until("the password counts", || {
         connect(&format!("redis://default:secret@{}/", cluster.address(2))).ok()
@@ -155,4 +156,12 @@ fn without_rights(browser: &Browser, cluster: &Cluster, client: &mut Connection,
     open(browser, "memory");
     assert_eq!(browser.text("#cache"), "This needs the permission +info.");
     browser.until_text("#holders", |text| text.contains("node-3"));
+    open(browser, "commands");
+    browser.until_text("#slow-log", |text| text == "This needs the permission +slowlog|get.");
+    open(browser, "cluster");
+    browser.until_text("#backup-folders", |text| text == "This needs the permission +lastsave.");
+    run(client, &["SET", "hidden", "x"]);
+    open(browser, "keys");
+    browser.until_text("#searched", |text| text.contains("no permissions to run the 'scan'"));
+    assert_eq!(browser.count("#found li"), 0);
 }

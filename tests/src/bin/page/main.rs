@@ -2,7 +2,10 @@
 //! simulated run. `tests/page.sh` finds the browser.
 
 mod answers;
+mod backups;
 mod browser;
+mod keys;
+mod outages;
 mod portrait;
 mod tabs;
 mod trace;
@@ -34,10 +37,8 @@ struct Arguments {
 /// The exit code if the browser does not run.
 const NO_BROWSER: u8 = 3;
 /// Window sizes of a screen and of a telephone.
-const SCREEN: (u32, u32) = (1400, 900);
+const SCREEN: (u32, u32) = (1280, 900);
 const TELEPHONE: (u32, u32) = (390, 844);
-/// The text on the page for partitions without a leader.
-const LEADERLESS: &str = "partitions without a leader";
 
 fn main() -> ExitCode {
     let Arguments { pictures, portrait } = Arguments::parse();
@@ -51,7 +52,8 @@ fn main() -> ExitCode {
     empty_then_healthy_then_broken(&browser, &pictures);
     state("with errors, clients, large keys and a flush");
     answers::check(&browser, &pictures);
-    the_last_backup(&browser, &pictures);
+    state("with backups");
+    backups::check(&browser, &pictures);
     whoever_has_no_password(&browser, &pictures);
     println!("the page is as it should be; pictures are in {}", pictures.display());
     ExitCode::SUCCESS
@@ -71,8 +73,7 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
     });
     browser.open(&format!("http://{}/#keys", cluster.http_address(0)));
     browser.until_text("#state", |text| text == "Healthy");
-    browser.click("#search button");
-    browser.until_text("#found", |text| text == "No such key.");
+    browser.until_text("#searched", |text| text == "This keyspace has no keys.");
     tabs::open(browser, "overview");
     browser.picture(pictures, "empty");
 
@@ -109,17 +110,22 @@ fn broken_then_healed(browser: &Browser, cluster: &mut Cluster, pictures: &Path)
     let grounds = "return new Set([...document.querySelectorAll('#nodes tbody tr')]
         .map((row) => getComputedStyle(row).backgroundColor)).size";
     assert_eq!(browser.run(grounds), 2, "the row of a dead node stands out");
-    browser.picture(pictures, "one-dead");
+    outages::a_dead_node_has_a_red_dot(browser);
+    browser.until_text("#backup-folders", |text| text.ends_with("Without node-3 (dead)."));
+    tabs::pictures_in_both_widths(browser, pictures, "one-dead");
     browser.prefer("dark");
     browser.picture(pictures, "one-dead-dark");
     browser.prefer("light");
 
-    state("election under way");
+    state("without a majority");
     cluster.kill(1);
-    browser.until_text("#state", |text| text.contains(LEADERLESS));
+    let headline = "The cluster is down: no majority. Only eventual keys are served";
+    browser.until_text("#state", |text| text == headline);
     browser.until_text("#leaders", |text| text.contains("without a leader"));
     browser.until_text("#problems", |text| text.contains("--accept-loss"));
-    browser.picture(pictures, "no-leaders");
+    tabs::pictures_in_both_widths(browser, pictures, "no-majority");
+    outages::each_has_its_headline(browser);
+    outages::problems_have_binary_units(browser);
 
     state("healed");
     cluster.restart(1);
@@ -161,25 +167,6 @@ fn nothing_from_elsewhere(browser: &Browser) {
     let elsewhere = "return performance.getEntriesByType('resource').map((entry) => entry.name)
         .filter((name) => !name.startsWith(location.origin))";
     assert_eq!(browser.run(elsewhere), serde_json::json!([]), "nothing comes from elsewhere");
-}
-
-fn the_last_backup(browser: &Browser, pictures: &Path) {
-    state("with a backup");
-    let folder = std::env::temp_dir().join(format!("driftless-page-{}", std::process::id()));
-    let cluster = Cluster::start(1, &["--backup-dir", &folder.to_string_lossy()]);
-    tabs::fill(&cluster);
-    browser.open(&format!("http://{}/", cluster.http_address(0)));
-    browser.until_text("[data-number=backup] b", |text| text == "none yet");
-    browser.until_text("#who", |text| text.contains(" 1 partition "));
-    let client = redis::Client::open(cluster.url(0)).expect("it is an address");
-    let mut connection = client.get_connection().expect("the node runs");
-    redis::cmd("BGSAVE").exec(&mut connection).expect("the node has a folder");
-    browser.until_text("[data-number=backup]", |text| {
-        text.contains(" s ago") && text.ends_with("B at node-1")
-    });
-    browser.picture(pictures, "backup");
-    drop(cluster);
-    std::fs::remove_dir_all(folder).expect("the node has made the folder");
 }
 
 fn whoever_has_no_password(browser: &Browser, pictures: &Path) {

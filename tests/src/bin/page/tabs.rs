@@ -6,11 +6,11 @@ use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::request;
 use serde_json::json;
 
-use crate::browser::{Browser, RETURN, TAB};
-use crate::{SCREEN, TELEPHONE};
+use crate::browser::Browser;
+use crate::{SCREEN, TELEPHONE, keys};
 
 /// The name of the largest key as the page must show it. It is markup, and not UTF-8.
-const LARGEST: &str = r"blob:<img src=x>\xff";
+pub(crate) const LARGEST: &str = r"blob:<img src=x>\xff";
 
 /// Writes a hash, a stream, a large string, and small ones, a quarter of them with a time to live.
 pub(crate) fn fill(cluster: &Cluster) {
@@ -47,7 +47,7 @@ pub(crate) fn check(browser: &Browser, cluster: &Cluster, pictures: &Path) {
         ("memory", memory),
         ("overview", overview),
         ("commands", commands),
-        ("keys", keys),
+        ("keys", keys::check),
         ("cluster", nodes_and_partitions),
     ];
     for (name, check) in tabs {
@@ -64,6 +64,9 @@ pub(crate) fn pictures_in_both_widths(browser: &Browser, pictures: &Path, name: 
         browser.whole_picture(pictures, &format!("{name}{suffix}"), width);
         let needed = browser.run("return document.documentElement.scrollWidth");
         assert_eq!(needed, width, "nothing sticks out of {name}{suffix}");
+        let cut = "const nodes = document.querySelector('#nodes');
+            return nodes.scrollWidth - nodes.clientWidth";
+        assert_eq!(browser.run(cut), 0, "the table of nodes is whole in {name}{suffix}");
     }
     browser.resize(SCREEN.0, SCREEN.1);
 }
@@ -104,47 +107,22 @@ fn overview(browser: &Browser, cluster: &Cluster) {
     assert_eq!(browser.run(percentile), 3, "the middle of the bucket from 2 to 4");
 }
 
-fn commands(browser: &Browser, _: &Cluster) {
+fn commands(browser: &Browser, cluster: &Cluster) {
     until("the past is drawn", || (browser.count("#traffic path[d^=M]") == 2).then_some(()));
     browser.run(
         "const period = document.querySelector('#period'); period.value = 'all'; period.onchange()",
     );
     browser.until_text("#by-command", |text| text.contains("\nXADD\t2\t"));
-    browser.until_text("#slow-log tbody", |text| text.contains("127.0.0.1:"));
-}
-
-/// Uses the key browser without a mouse: Tab to the field, a prefix, Return; Tab to a key, Return;
-/// then its value.
-fn keys(browser: &Browser, _: &Cluster) {
-    browser.until_text("#types", |text| text == "string: 41 · hash: 1 · stream: 1");
-    let focus = "return document.activeElement.id || document.activeElement.innerText";
-    until("the field has the focus", || {
-        browser.press(TAB);
-        (browser.run(focus) == "prefix").then_some(())
+    // The page is that of the first node. Each command counts as slow in this cluster.
+    until("the slow log has the commands of the other nodes", || {
+        for at in [1, 2] {
+            request(cluster.http_address(at), "GET", "/get/%3Cimg%3E", &[], b"");
+        }
+        let rows = browser.text("#slow-log tbody");
+        let has =
+            |node| rows.lines().any(|row| row.contains(" <img>\t127.") && row.ends_with(node));
+        (has("node-2") && has("node-3")).then_some(())
     });
-    browser.press(&format!("user:1{RETURN}"));
-    browser.until_text("#found", |text| text.lines().count() == 10);
-    // The keyspace and the button of the form come first.
-    browser.press(&TAB.repeat(3));
-    let key = browser.run(focus);
-    let key = key.as_str().expect("a key has a name").to_owned();
-    assert!(key.starts_with("user:1"), "{key}");
-    browser.press(RETURN);
-    let value = browser.until_text("#value", |text| text.contains("number"));
-    assert!(
-        value.starts_with(&key) && value.contains("led by") && value.contains(", on "),
-        "{value}"
-    );
-    a_stream_is_a_table(browser);
-}
-
-fn a_stream_is_a_table(browser: &Browser) {
-    browser.run("document.querySelector('#prefix').value = 'orders'");
-    browser.click("#search button");
-    browser.until_text("#found", |text| text == "orders");
-    browser.click("#found button");
-    let shown = browser.until_text("#value table", |text| !text.is_empty());
-    assert_eq!(shown, "id\tfields\n2-1\titem plum\n1-1\titem pear count 2");
 }
 
 fn nodes_and_partitions(browser: &Browser, cluster: &Cluster) {
@@ -157,5 +135,6 @@ fn nodes_and_partitions(browser: &Browser, cluster: &Cluster) {
     assert_eq!(browser.count("#nodes .bar"), 6, "a bar for each limit");
     assert_eq!(browser.count("#ring circle"), 16 + 16, "an arc for each partition");
     browser.until_text("#eventual .lead", |text| text.contains("16 of 16 partitions are served"));
+    browser.until_text("#backup-folders", |text| text.starts_with("No node writes backups."));
     browser.until_text("#events", |text| text.contains("this node leads"));
 }

@@ -1,6 +1,8 @@
-//! The recent errors and the clients of a cluster.
+//! The recent errors, the slow log, the clients and the backups of a cluster.
 
-use std::io::Write as _;
+use std::cmp::Reverse;
+use std::fs;
+use std::io::{self, Write as _};
 use std::net::TcpStream;
 
 use driftless_tests::cluster::{Cluster, until};
@@ -13,19 +15,52 @@ use serde_json::{Value, json};
 const NAMES: usize = 300;
 
 #[test]
-fn errors_and_clients_come_from_all_nodes_and_need_their_rights() {
+fn reports_come_from_all_nodes_and_need_their_rights() {
     let mut cluster = Cluster::start(3, &["--partitions=2", "--engines=2", "--patience-ms=30s"]);
     let clients = &mut [0, 1, 2].map(|at| connect(&cluster.url(at)).unwrap());
     until("the cluster serves", || cmd("SET").arg("text").arg("x").exec(&mut clients[0]).ok());
     errors_are_merged(&cluster, clients);
     errors_quote_no_password(&cluster, &mut clients[1]);
     clients_are_counted(&cluster);
+    slow_logs_are_merged(&cluster);
     each_report_needs_its_right(&cluster, &mut clients[0]);
 
     cluster.kill(2);
-    for path in ["/errors", "/clients"] {
+    for path in ["/errors", "/clients", "/slow-log", "/backups"] {
         assert_eq!(get(cluster.http_address(0), path).json()["missing"], json!(["node-3"]));
     }
+}
+
+#[test]
+fn a_node_lists_the_backups_that_another_one_keeps() {
+    let folder = std::env::temp_dir().join(format!("driftless-listed-{}", std::process::id()));
+    let mut cluster = Cluster::start(1, &["--patience-ms=30s"]);
+    let writer = cluster.join(&["--backup-keep=2", "--backup-dir", folder.to_str().unwrap()]);
+    let client = &mut connect(&cluster.url(writer)).unwrap();
+    for _ in 0..3 {
+        until("a backup is written", || cmd("SAVE").exec(client).ok());
+    }
+    let stored = |entry: io::Result<fs::DirEntry>| {
+        let entry = entry.unwrap();
+        json!([entry.file_name().to_str(), entry.metadata().unwrap().len()])
+    };
+    let mut stored: Vec<_> = fs::read_dir(&folder).unwrap().map(stored).collect();
+    stored.sort_by_key(|file| Reverse(file.to_string()));
+    assert_eq!(stored.len(), 2, "{stored:?}");
+    let check = |cluster: &Cluster| {
+        let has_all = |report: &Value| report["nodes"][1]["backups"]["count"] == stored.len();
+        let report = whole(cluster, "/backups", has_all);
+        assert_eq!(report["nodes"][0], json!({"node": "node-1", "backups": null}));
+        let files = report["nodes"][1]["backups"]["files"].as_array().unwrap();
+        let listed: Vec<_> = files.iter().map(|it| json!([it["name"], it["bytes"]])).collect();
+        assert_eq!(listed, stored);
+    };
+    check(&cluster);
+    cluster.kill(writer);
+    cluster.restart(writer);
+    check(&cluster);
+    drop(cluster);
+    fs::remove_dir_all(folder).unwrap();
 }
 
 /// A report of the first node, once all nodes have given their part in time.
@@ -94,8 +129,31 @@ fn clients_are_counted(cluster: &Cluster) {
     assert!(report.to_string().len() < 20_000, "{report}");
 }
 
+fn slow_logs_are_merged(cluster: &Cluster) {
+    let clients = &mut [0, 1, 2].map(|at| connect(&cluster.url(at)).unwrap());
+    for client in clients.iter_mut() {
+        cmd("CONFIG").arg(&["SET", "slowlog-log-slower-than", "0"]).exec(client).unwrap();
+    }
+    let report = until("each node has an entry", || {
+        for (at, client) in clients.iter_mut().enumerate() {
+            cmd("ECHO").arg(at + 1).exec(client).unwrap();
+        }
+        let report = whole(cluster, "/slow-log", |_| true);
+        let has = |node: &str| {
+            let mut entries = report["entries"].as_array().unwrap().iter();
+            entries.any(|it| {
+                it["words"] == json!(["ECHO", node]) && it["node"] == format!("node-{node}")
+            })
+        };
+        ["1", "2", "3"].into_iter().all(has).then_some(report)
+    });
+    let entries = report["entries"].as_array().unwrap();
+    assert!(entries.is_sorted_by_key(|entry| Reverse(entry["at"].as_u64())), "{report}");
+    assert!(entries.iter().all(|entry| entry["words"][0] != "SLOWLOG"), "{report}");
+}
+
 fn each_report_needs_its_right(cluster: &Cluster, client: &mut Connection) {
-    for rules in ["ann on >a +slowlog|get", "bob on >b +client|list +info"] {
+    for rules in ["ann on >a +slowlog|get", "bob on >b +client|list +info +lastsave"] {
         let rules: Vec<_> = rules.split(' ').collect();
         cmd("ACL").arg("SETUSER").arg(rules).exec(client).unwrap();
     }
@@ -105,6 +163,8 @@ fn each_report_needs_its_right(cluster: &Cluster, client: &mut Connection) {
     };
     let cases = [
         ("errors", "ann:a", "bob:b", "+slowlog|get"),
+        ("slow-log", "ann:a", "bob:b", "+slowlog|get"),
+        ("backups", "bob:b", "ann:a", "+lastsave"),
         ("clients", "bob:b", "ann:a", "+client|list"),
     ];
     for (report, allowed, denied, rule) in cases {

@@ -1,6 +1,6 @@
 // Hits, misses and evictions. They are figures of INFO, so they need its permission.
 
-import { fill, nodeLabel, remark, table } from "./dom.js";
+import { fill, memberLabel, remark, table } from "./dom.js";
 import { count } from "./format.js";
 
 /** @import { Interval } from "./measures.js" */
@@ -21,7 +21,7 @@ export function showCache(interval) {
   /** @param {number | null | undefined} number */
   const known = (number) => number === null || number === undefined ? null : count(number);
   fill("#cache", table([
-    ["node", (node) => nodeLabel(node.node_id)],
+    ["node", memberLabel],
     ["hits/s", (node) => known(rate(node, "hits")), "minor"],
     ["misses/s", (node) => known(rate(node, "misses")), "minor"],
     ["hit rate", (node) => hitRate(rate(node, "hits"), rate(node, "misses"))],

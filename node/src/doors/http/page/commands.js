@@ -1,11 +1,11 @@
-// Statistics by command, and the slow log.
+// Statistics by command.
 
 import { bar, element, fill, find, remark, table } from "./dom.js";
-import { clock, commandName, count, duration, readable } from "./format.js";
+import { commandName, count, duration } from "./format.js";
 import { minus, percentile, plus, sum } from "./measures.js";
 
 /** @import { Column } from "./dom.js" */
-/** @import { Bytes, CommandStats, State } from "./types.d.ts" */
+/** @import { CommandStats, State } from "./types.d.ts" */
 /** @typedef {{at: number, nodes: NonNullable<State["commands"]>}} Reading */
 /** @typedef {CommandStats & {name: string, p99: number | null}} Row */
 
@@ -25,7 +25,6 @@ export class Commands {
 
   /** @param {State} state */
   show(state) {
-    if (state.slow_log !== undefined) showSlowLog(state.slow_log, state.node_id);
     if (!state.commands) return;
     this.#readings = [...this.#readings, { at: state.at, nodes: state.commands }].slice(-READINGS);
     this.#draw();
@@ -95,19 +94,4 @@ function withGrowth(total, now, earlier) {
   const grown = (field) => total[field] + Math.max(0, now[field] - before[field]);
   const latency = plus(total.latency, minus(now.latency, before.latency));
   return { calls: grown("calls"), total_us: grown("total_us"), failed: grown("failed"), rejected: grown("rejected"), latency };
-}
-
-/** Values would fill the table. @param {Bytes} word */
-const shortened = (word) => readable(word).replace(/^(.{64}).+$/su, "$1…");
-
-/** @param {NonNullable<State["slow_log"]> | null} entries @param {string} node */
-function showSlowLog(entries, node) {
-  if (!entries) return fill("#slow-log", remark("This needs the permission +slowlog|get."));
-  if (!entries.length) return fill("#slow-log", remark(`The slow log of ${node} is empty.`));
-  fill("#slow-log", table([
-    ["time", ([, at]) => clock(at * 1000)],
-    ["duration", ([, , us]) => duration(us)],
-    ["command", ([, , , words]) => element("span", "name", words.map(shortened).join(" ").replace(/^(.{200}).+/su, "$1…")), "wide"],
-    ["client", ([, , , , client]) => client, "minor"],
-  ], entries), remark(`The newest entries of ${node}.`));
 }

@@ -2,6 +2,7 @@
 
 import { UNKNOWN, clock, percent, readable } from "./format.js";
 
+/** @import { Member } from "./types.d.ts" */
 /** @typedef {Node | string} Content */
 
 /** @param {string} selector */
@@ -54,8 +55,14 @@ export const remark = (...children) => element("p", "faint", ...children);
  */
 export function table(columns, rows, classesOf = () => "") {
   const head = element("tr", "", ...columns.map(([name, , classes = ""]) => element("th", classes, name)));
-  const body = rows.map((row) =>
-    element("tr", classesOf(row), ...columns.map(([, cell, classes = ""]) => element("td", classes, cell(row) ?? UNKNOWN))));
+  /** @param {Row} row @param {Column<Row>} column */
+  const cellOf = (row, [name, cell, classes = ""]) => {
+    const made = element("td", classes, cell(row) ?? UNKNOWN);
+    // A narrow window may show the heading in the cell.
+    made.dataset.heading = name;
+    return made;
+  };
+  const body = rows.map((row) => element("tr", classesOf(row), ...columns.map((column) => cellOf(row, column))));
   return element("table", "", element("thead", "", head), element("tbody", "", ...body));
 }
 
@@ -78,6 +85,7 @@ export function keyspaceChoice(selector) {
   return choice;
 }
 
+export const STATUS_COLOURS = { alive: "var(--good)", suspect: "var(--warn)", dead: "var(--bad)", left: "var(--bad)" };
 const HUES = [215, 28, 165, 275, 50, 190, 320, 95, 245, 130];
 
 /** The colour of a node, the same in all charts and tables. @param {string} node */
@@ -92,6 +100,12 @@ export function withSwatch(colour, ...children) {
 
 /** @param {string} node */
 export const nodeLabel = (node) => withSwatch(colourOf(node), node);
+
+/** A node that is not alive loses its colour, which could pass for a sign of health. @param {Member} node */
+export const memberColour = ({ node_id: name, status }) => status === "alive" ? colourOf(name) : STATUS_COLOURS[status];
+
+/** @param {Member} node */
+export const memberLabel = (node) => withSwatch(memberColour(node), node.node_id);
 
 /** Adds a line to the top of a list, which keeps 200. @param {string} selector @param {number} at @param {string} text */
 export function log(selector, at, text) {

@@ -24,6 +24,10 @@ export function bytes(number) {
   return `${Number(scaled.toFixed(scaled < 100 ? 1 : 0))} ${units[power]}`;
 }
 
+/** Converts the amounts in a problem of `driftless status`, which counts in powers of 1,000. @param {string} text */
+export const withBinaryUnits = (text) =>
+  text.replace(/([\d.]+) ([kMGT])B(?= to go| more disk)/g, (_, number, prefix) => bytes(number * 1000 ** ("kMGT".indexOf(prefix) + 1)));
+
 /** Shows an estimate with two digits, since it has no more. @param {(number: number) => string} text */
 export const roughly = (text) => (/** @type {number} */ number) =>
   `≈ ${text(number).replace(/[\d,.]+/, (digits) => Number(digits.replaceAll(",", "")).toLocaleString("en", { maximumSignificantDigits: 2 }))}`;
@@ -54,6 +58,9 @@ export const commandName = (name) => name.replace("|", " ").toUpperCase();
 
 /** @param {number} unixMs */
 export const clock = (unixMs) => new Date(unixMs).toLocaleTimeString([], { hourCycle: "h23" });
+
+/** The date as in ISO 8601, and the time, both in the zone of the browser. @param {number} unixMs */
+export const dayAndClock = (unixMs) => `${new Date(unixMs).toLocaleDateString("sv")} ${clock(unixMs)}`;
 
 /** @param {string} host @param {number} port */
 export const address = (host, port) => `${host.includes(":") ? `[${host}]` : host}:${port}`;

@@ -1,11 +1,10 @@
 // The banner above every tab: whether the cluster is healthy, and what to do if it is not.
 
-import { element, fill, find, withSwatch } from "./dom.js";
-import { address, clock, readableLines, several } from "./format.js";
+import { STATUS_COLOURS, element, fill, find, withSwatch } from "./dom.js";
+import { address, clock, readableLines, several, withBinaryUnits } from "./format.js";
 
-/** @import { Member, State } from "./types.d.ts" */
+/** @import { Member, Placement, State } from "./types.d.ts" */
 
-const STATUS_COLOURS = { alive: "var(--good)", suspect: "var(--warn)", dead: "var(--bad)", left: "var(--bad)" };
 /** The verdict and the list of nodes already show these problems. */
 const SHOWN = /^node \d+ is dead$|^\d+ of \d+ partitions have no leader$/;
 
@@ -46,14 +45,30 @@ export function unserved({ partitions, eventual }) {
 /** @param {State} state @returns {[mood: string, text: string]} */
 function verdict(state) {
   const { consensus, eventual } = unserved(state);
-  const leaderless = `${consensus} of ${several(state.partitions.length, "partition")} without a leader`;
-  const unreached = `${eventual} of ${several(state.eventual?.partitions ?? 0, "eventual partition")} without a replica`;
-  if (consensus && state.eventual) return ["bad", `${leaderless}; ${eventual ? unreached : "eventual keyspaces are served"}`];
-  if (consensus || eventual) return ["bad", consensus ? leaderless : unreached];
+  if (consensus || eventual) return ["bad", outage(state)];
   const down = state.nodes.filter((node) => node.status !== "alive");
   if (down.length > 2) return ["warn", `Serving, but ${down.length} nodes are down`];
   if (down.length) return ["warn", `Serving, but ${down.map((node) => `${node.node_id} ${plight(node)}`).join(" and ")}`];
   return state.problems.length ? ["warn", `Serving, with ${several(state.problems.length, "problem")}`] : ["good", "Healthy"];
+}
+
+/** The headline while some partitions serve no keys. @param {State} state */
+export function outage(state) {
+  const { consensus, eventual } = unserved(state);
+  const lack = state.partitions.every((it) => it.served || lacksMajority(it, state)) ? "majority" : "leader";
+  const unreached = `${eventual} of ${several(state.eventual?.partitions ?? 0, "eventual partition")} without a replica`;
+  if (!consensus || consensus < state.partitions.length) {
+    const leaderless = `${consensus} of ${several(state.partitions.length, "partition")} without a ${lack}`;
+    return `Part of the cluster is down: ${[consensus && leaderless, eventual && unreached].filter(Boolean).join(", and ")}`;
+  }
+  if (!state.eventual?.served) return `The cluster is down: no ${lack}`;
+  return `The cluster is down: no ${lack}. ${eventual ? "Some" : "Only"} eventual keys are served`;
+}
+
+/** @param {Placement} partition @param {State} state */
+function lacksMajority({ replicas }, { nodes }) {
+  const alive = nodes.filter((node) => node.status === "alive" && replicas.includes(node.node_id));
+  return 2 * alive.length <= replicas.length;
 }
 
 /** @param {string} mood @param {string} text */
@@ -78,6 +93,6 @@ function chip(node, isOwn) {
 
 /** A message of the node, which has its commands between backticks. @param {string} text */
 function sentence(text) {
-  const parts = readableLines(text).replace(/^./, (first) => first.toUpperCase()).split("`");
+  const parts = readableLines(withBinaryUnits(text)).replace(/^./, (first) => first.toUpperCase()).split("`");
   return element("p", "", ...parts.map((part, at) => at % 2 ? element("code", "", part) : part));
 }

@@ -1,5 +1,6 @@
 // Puts the page together: the tabs, and the stream of messages from the node.
 
+import { BackupList } from "./backups.js";
 import { showCache } from "./cache.js";
 import { Clients } from "./clients.js";
 import { Commands } from "./commands.js";
@@ -12,6 +13,7 @@ import { Interval } from "./measures.js";
 import { showNodes } from "./nodes.js";
 import { showOverview } from "./overview.js";
 import { Partitions } from "./partitions.js";
+import { SlowLog } from "./slow.js";
 import { Timeline } from "./timeline.js";
 import { Flushes } from "./undo.js";
 
@@ -21,6 +23,7 @@ import { Flushes } from "./undo.js";
 const SILENCE_MS = 6000;
 const RETRY_MS = 2000;
 
+const backups = new BackupList();
 const clients = new Clients();
 const commands = new Commands();
 const errors = new RecentErrors();
@@ -28,6 +31,7 @@ const flushes = new Flushes();
 const keys = new KeyBrowser();
 const largest = new LargestKeys();
 const partitions = new Partitions();
+const slowLog = new SlowLog();
 const timeline = new Timeline();
 /** @type {State | null} */
 let last = null;
@@ -38,8 +42,7 @@ function showTab() {
   const chosen = links.find((link) => link.hash === location.hash) ?? links[0];
   for (const link of links) link.ariaCurrent = link === chosen ? "page" : null;
   for (const tab of document.querySelectorAll("[data-tab]")) tab.toggleAttribute("hidden", `#${tab.getAttribute("data-tab")}` !== chosen.hash);
-  clients.refresh();
-  errors.refresh();
+  for (const part of [backups, clients, errors, keys, slowLog]) part.refresh();
 }
 
 /** @param {State} state @param {State | null} before The previous message of the same connection. */
@@ -55,6 +58,8 @@ function show(state, before) {
   clients.show(state);
   timeline.show(state, present);
   commands.show(state);
+  slowLog.show(state);
+  backups.show(state);
   keys.show(state);
   partitions.show(interval);
   // Each connection begins with all events that the node has kept.

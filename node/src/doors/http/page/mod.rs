@@ -17,6 +17,7 @@ const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'self';
 /// The files that the page loads.
 const FILES: &[(&str, &str)] = &[
     ("page.css", include_str!("page.css")),
+    ("backups.js", include_str!("backups.js")),
     ("cache.js", include_str!("cache.js")),
     ("chart.js", include_str!("chart.js")),
     ("clients.js", include_str!("clients.js")),
@@ -33,6 +34,7 @@ const FILES: &[(&str, &str)] = &[
     ("overview.js", include_str!("overview.js")),
     ("partitions.js", include_str!("partitions.js")),
     ("report.js", include_str!("report.js")),
+    ("slow.js", include_str!("slow.js")),
     ("timeline.js", include_str!("timeline.js")),
     ("undo.js", include_str!("undo.js")),
     ("value.js", include_str!("value.js")),

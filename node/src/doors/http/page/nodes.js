@@ -1,6 +1,6 @@
 // The tables with a row or a column for each node.
 
-import { bar, element, fill, find, nodeLabel, remark, table } from "./dom.js";
+import { bar, element, fill, find, memberLabel, remark, table } from "./dom.js";
 import { address, bytes, count, duration, percent, several } from "./format.js";
 import { fullness, isLimit, percentile, sum } from "./measures.js";
 
@@ -14,10 +14,10 @@ export function showNodes(interval) {
   /** @param {(stats: Stats) => number | undefined} counter @param {(rate: number) => string} text */
   const rate = (counter, text) => (/** @type {Member} */ node) => known(interval.rate(node, counter), text);
   fill("#nodes", table([
-    ["node", (node) => nodeLabel(node.node_id)],
+    ["node", memberLabel],
     ["state", (node) => element("span", node.status, node.status), "text"],
-    ["address", (node) => address(node.host, node.ports.redis), "text minor"],
-    ["version", ({ stats }) => stats?.version, "minor"],
+    ["address", (node) => address(node.host, node.ports.redis), "text address"],
+    ["version", ({ stats }) => stats?.version],
     ["CPU", rate((stats) => stats.cpu_ms, (ms) => percent(ms / 1000))],
     ["commands/s", rate((stats) => stats.total_requests, count)],
     ["clients", ({ stats }) => known(stats?.clients, count)],
@@ -27,8 +27,8 @@ export function showNodes(interval) {
     ["lag", (node) => known(lagOf(node, state), count)],
     ["sync p99", (node) => duration(percentile(interval.latency(node, "fsync"), 0.99))],
     ["log", ({ stats }) => known(stats?.log_bytes, bytes)],
-    ["memory", ({ stats }) => stats?.room && gauge(stats.room, "memory")],
-    ["disk", ({ stats }) => stats?.room && gauge(stats.room, "disk")],
+    ["memory", ({ stats }) => stats?.room && gauge(stats.room, "memory"), "gauge"],
+    ["disk", ({ stats }) => stats?.room && gauge(stats.room, "disk"), "gauge"],
   ], state.nodes, (node) => node.status));
   showHolders(state);
   showEventual(state);
@@ -48,13 +48,16 @@ function lagOf({ node_id: name, stats }, state) {
 /** @param {number} share */
 const moodOf = (share) => share >= 0.9 ? "bad" : share >= 0.75 ? "warn" : "";
 
+/** A narrow column may break between them, but not within one. @param {string} first @param {string} second */
+const phrases = (first, second) => [element("span", "phrase", first), " ", element("span", "phrase", second)];
+
 /** @param {Room} room @param {"memory" | "disk"} resource */
 function gauge(room, resource) {
   const [used, limit] = [room[`${resource}_bytes`], room[`${resource}_limit`]];
-  if (!isLimit(limit)) return `${bytes(used)}, no limit`;
+  if (!isLimit(limit)) return element("div", "", ...phrases(`${bytes(used)},`, "no limit"));
   const isFull = room.full === resource;
   const share = isFull ? 1 : fullness[resource](room);
-  const box = element("div", isFull ? "bad" : "", `${isFull ? "full: " : ""}${bytes(used)} of ${bytes(limit)}`, bar(share, moodOf(share)));
+  const box = element("div", isFull ? "bad" : "", ...phrases(`${isFull ? "full: " : ""}${bytes(used)}`, `of ${bytes(limit)}`), bar(share, moodOf(share)));
   if (resource === "disk") box.title = `keys take ${bytes(room.data_bytes)} of ${bytes(room.data_limit)}`;
   return box;
 }
@@ -106,5 +109,5 @@ function showEventual({ eventual, nodes }) {
   const columns = EVENTUAL_COUNTS
     .filter(([, of]) => nodes.some(({ stats }) => stats?.eventual && of(stats.eventual)))
     .map(([name, of, text = count]) => [name, ({ stats }) => stats?.eventual && text(of(stats.eventual))]);
-  fill("#eventual .table", table([["node", (node) => nodeLabel(node.node_id)], ...columns], nodes, (node) => node.status));
+  fill("#eventual .table", table([["node", memberLabel], ...columns], nodes, (node) => node.status));
 }

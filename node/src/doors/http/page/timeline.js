@@ -1,7 +1,7 @@
 // The last hour of the cluster, and the charts that show it.
 
 import { Chart } from "./chart.js";
-import { colourOf } from "./dom.js";
+import { memberColour } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { SAMPLE_SECONDS, percentile } from "./measures.js";
 
@@ -37,8 +37,8 @@ const MEDIANS = [
 ];
 
 /** @param {keyof Footprint} field @returns {(state: State) => Line[]} */
-const eachNode = (field) => (state) => state.nodes.map(({ node_id: name }) =>
-  ({ name, colour: colourOf(name), of: (sample) => sample.nodes[name]?.[field] ?? null }));
+const eachNode = (field) => (state) => state.nodes.map((node) =>
+  ({ name: node.node_id, colour: memberColour(node), of: (sample) => sample.nodes[node.node_id]?.[field] ?? null }));
 
 export class Timeline {
   /** @type {Map<number, Sample>} */

@@ -18,7 +18,6 @@ export interface State {
   events: { at: number; what: string }[];
   history: Sample[];
   commands?: Record<string, Record<string, CommandStats>>;
-  slow_log?: [id: number, at: number, us: number, words: Bytes[], client: string][] | null;
   /** A node may return with an older release, which lacks these. */
   sees_info?: boolean;
   undo?: Undo[];
@@ -161,6 +160,38 @@ export interface ErrorKind {
   age_ms: number;
   count: number;
   nodes: string[];
+}
+
+/** `GET /slow-log` */
+export interface SlowCommands {
+  entries: SlowCommand[];
+  missing: string[];
+}
+
+export interface SlowCommand {
+  node: string;
+  at: number;
+  duration_us: number;
+  words: Bytes[];
+  client: string;
+}
+
+/** `GET /backups` */
+export interface Backups {
+  nodes: { node: string; backups: BackupFolder | null }[];
+  missing: string[];
+}
+
+export interface BackupFolder {
+  folder: string;
+  count: number;
+  files: BackupFile[];
+}
+
+export interface BackupFile {
+  name: string;
+  bytes: number;
+  at_ms: number;
 }
 
 /** `GET /clients` */
