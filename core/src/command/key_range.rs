@@ -1,8 +1,8 @@
 //! KEYRANGE: the first keys between two names, in byte order.
 //!
-//! Keys lie in the order of their hashes. So a query scans every partition in short steps, and keeps
-//! the smallest names. A replica that keeps its names in order needs only one step. This file has
-//! the step and the page. The engine of the client drives the scan.
+//! Keys lie in the order of their hashes. So a query scans every partition in short steps, and
+//! keeps the smallest names. A replica that keeps its names in order needs only one step. This file
+//! has the step and the page. The engine of the client drives the scan.
 //!
 //! **Invariant: a page is sorted, and each of its keys existed at some moment of the query. It has
 //! every key of the range that existed throughout, except those after the end of a full page.**

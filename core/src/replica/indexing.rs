@@ -1,7 +1,7 @@
 //! Keeps the indexes of a replica's store up to date, within the turn and the memory of the node.
 //!
-//! **Invariant: a replica applies nothing while keys from an earlier turn wait for its indexes.** So
-//! the noted keys are those of one turn, and a query never waits for later writes.
+//! **Invariant: a replica applies nothing while keys from an earlier turn wait for its indexes.**
+//! So the noted keys are those of one turn, and a query never waits for later writes.
 //!
 //! **Invariant: no entry waits for a scan, or for memory.** An index that does not fit is emptied,
 //! and the keys are served as before.

@@ -248,10 +248,16 @@ fn the_layer_rule_can_fail() {
 type Ban = (&'static [&'static str], &'static str, &'static str, &'static [&'static str]);
 
 /// The crates without a standard library.
-const CORES: &[&str] = &["core/src", "core/json/src", "core/lua/src"];
+const CORES: &[&str] = &["core/src", "core/json/src", "core/lua/src", "core/search/src"];
 /// The crates that must be deterministic.
-const PURE: &[&str] =
-    &["core/src", "core/json/src", "core/lua/src", "core/recording/src", "sim/src"];
+const PURE: &[&str] = &[
+    "core/src",
+    "core/json/src",
+    "core/lua/src",
+    "core/recording/src",
+    "core/search/src",
+    "sim/src",
+];
 
 /// The checks of commands, and the owners of parked ones.
 const CLIENT_PARTS: &[&str] = &["core/src/engine/clients/admit", "core/src/engine/clients/parked"];
@@ -524,9 +530,13 @@ fn only_calls_of_c_need_unsafe_code() {
 /// Cargo skips the kinds of tests that a crate has switched off, because it has none.
 #[test]
 fn no_test_is_in_a_target_without_tests() {
-    for source in
-        sources(&["core/json/src", "core/lua/src", "core/recording/src", "tests/src/bin/page"])
-    {
+    for source in sources(&[
+        "core/json/src",
+        "core/lua/src",
+        "core/recording/src",
+        "core/search/src",
+        "tests/src/bin/page",
+    ]) {
         let path = source.path.display();
         assert!(!source.code.contains("#[test]"), "{path}: remove `test = false` from its crate");
     }

@@ -288,23 +288,9 @@ fn is_plain(glob: &[u8]) -> bool {
     !glob.iter().any(|byte| b"*?[\\".contains(byte))
 }
 
-/// Whether a glob ends with a `*` that is neither escaped nor within brackets.
+/// Whether a glob surely ends with a wildcard. One with brackets or escapes may not.
 fn has_open_end(glob: &[u8]) -> bool {
-    let mut is_in_brackets = false;
-    let mut is_open = false;
-    let mut bytes = glob.iter();
-    while let Some(byte) = bytes.next() {
-        is_open = *byte == b'*' && !is_in_brackets;
-        match byte {
-            b'\\' => _ = bytes.next(),
-            b'[' => is_in_brackets = true,
-            // After a dash, a bracket ends a range of characters.
-            b'-' if is_in_brackets => _ = bytes.next(),
-            b']' => is_in_brackets = false,
-            _ => {}
-        }
-    }
-    is_open
+    glob.ends_with(b"*") && !glob.ends_with(b"\\*") && !glob.contains(&b'[')
 }
 
 fn is_pattern(glob: &[u8]) -> bool {

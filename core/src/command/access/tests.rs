@@ -130,6 +130,35 @@ fn keyrange_has_the_rights_of_scan_unless_a_later_rule_names_it() {
 }
 
 #[test]
+fn an_index_needs_the_rights_on_all_keys_of_its_prefixes() {
+    let search = lookup(b"ft.search").expect("it is a command");
+    for (rules, prefixes, reads, writes) in [
+        ("~*", "", true, true),
+        ("~app:*", "app:", true, true),
+        ("~app:*", "app:doc: app:x", true, true),
+        ("~a?p:*", "app:", true, true),
+        ("~app:* ~doc:*", "app: doc:", true, true),
+        ("%R~app:*", "app:", true, false),
+        ("%W~app:*", "app:", false, false),
+        ("~app:*", "", false, false),
+        ("~app:*", "app", false, false),
+        ("~app:*", "app: doc:", false, false),
+        ("~app:", "app:", false, false),
+        ("~*:", "app:", false, false),
+        ("~app\\*", "app*", false, false),
+        ("~app[*", "app*", false, false),
+        ("~doc:* (+get ~app:*)", "app:", false, false),
+    ] {
+        let user = user(&alloc::format!("+@search {rules}"));
+        let listed: Vec<&[u8]> = prefixes.split(' ').map(str::as_bytes).collect();
+        assert_eq!(user.may_use_prefixes(search, &listed, false), reads, "{rules} {prefixes}");
+        assert_eq!(user.may_use_prefixes(search, &listed, true), writes, "{rules} {prefixes}");
+        let create = alloc::format!("FT.CREATE i PREFIX {} {prefixes} SCHEMA t TAG", listed.len());
+        assert_eq!(may(&user, &create).is_ok(), reads, "{rules} {prefixes}");
+    }
+}
+
+#[test]
 fn commands_and_keys_are_allowed_together() {
     let reader = user("on nopass +@read ~app:* ~{tag}*");
     let writer = user("on nopass +@all -@dangerous %R~in:* %W~out:*");

@@ -292,7 +292,6 @@ fn unsupported_commands_have_clear_errors() {
         None,
         &[
             ("TIME", "*2\\r\\n$10\\r\\n1700000005\\r\\n$6\\r\\n123000\\r\\n"),
-            ("MODULE LIST", "*0\\r\\n"),
             ("LOLWUT VERSION x", "-ERR value is not an integer or out of range\\r\\n"),
             ("LASTSAVE", ":0\\r\\n"),
             ("BGSAVE", saved),

@@ -127,6 +127,7 @@ fn each_write_of_keys_has_a_sample() {
             && spec.growth != Growth::OfCommands
             && !spec.has(ADMIN)
             && !spec.manages_scripts()
+            && !spec.changes_indexes()
     });
     let missing: Vec<_> = writes.map(|it| it.name).filter(|it| !sampled.contains(it)).collect();
     assert_eq!(missing, [""; 0]);

@@ -1,7 +1,7 @@
 //! What a store derives from its keys: search indexes, and names in order. `README.md` beside this
 //! file has the design.
 //!
-//! **Invariant: without noted keys, an index whose scan has ended equals one that is built afresh.**
+//! **Invariant: without noted keys, an index whose scan has ended equals one built afresh.**
 //! No log, snapshot or digest has any of it.
 //!
 //! * `catalog`: the definitions, which are replicated.
