@@ -22,9 +22,12 @@ const HITS: u8 = 4;
 const CONTENTS: u8 = 5;
 const CHANGED: u8 = 6;
 const KEYS: u8 = 7;
+const EXISTS: u8 = 8;
 
 #[derive(Debug)]
 pub(super) enum Finding<'a> {
+    /// Nothing but the identity.
+    Exists,
     /// The index answers no query yet. This percentage of it is built.
     Building(u8),
     Description(Description),
@@ -96,6 +99,7 @@ impl<'a> Finding<'a> {
                 put_u8(out, DESCRIPTION);
                 description.encode(out);
             }
+            Self::Exists => put_u8(out, EXISTS),
             Self::Page => put_u8(out, PAGE),
             Self::Statistics(statistics) => {
                 put_u8(out, STATISTICS);
@@ -121,6 +125,7 @@ impl<'a> Finding<'a> {
         Ok(match reader.u8()? {
             BUILDING => Self::Building(reader.u8()?),
             DESCRIPTION => Self::Description(Description::decode(reader)?),
+            EXISTS => Self::Exists,
             PAGE => Self::Page,
             STATISTICS => Self::Statistics(take_statistics(reader)?),
             HITS => Self::Hits(take_ranking(reader)?),

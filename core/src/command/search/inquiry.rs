@@ -2,13 +2,17 @@
 //!
 //! With one partition, a search takes one round. With several, it collects statistics if scores
 //! matter, then the best hits of each partition, and then the contents of those on the page. If one
-//! of these has changed meanwhile, it ranks again, and gets all contents with the hits.
+//! of these has changed meanwhile, it ranks again. The last time, it gets all contents with the hits.
+//!
+//! A user who may not read all keys first asks what the index covers. So no work is done for a query
+//! that is denied, and no error tells of its keys.
 //!
 //! **Invariant: a reply has the findings of all partitions, for one definition.** Otherwise the
 //! inquiry begins again, or fails.
 //!
 //! **Invariant: the contents of a hit are those by which it was ranked.**
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -33,6 +37,9 @@ use crate::store::INDEXED_KEYSPACE;
 const UNLINK: CommandId = CommandId::named("unlink");
 /// The keys that DD deletes in a round, in all partitions together.
 const DELETED_AT_ONCE: usize = 1_024;
+/// How often a search tries to fetch only the contents of its page. Those of all hits cannot change
+/// after their ranking, but may be far more.
+const MOST_FETCHES: u32 = 2;
 const TOO_MANY_WORDS: &str = "ERR FT.SEARCH has too many arguments";
 
 /// One command on an index.
@@ -46,12 +53,15 @@ pub(crate) struct Inquiry {
     stage: Stage,
     /// That of the definition in the rounds so far.
     fingerprint: Option<u64>,
+    fetches: u32,
 }
 
 /// What the next round asks.
 #[derive(Debug)]
 enum Stage {
     List,
+    /// The prefixes, for the check of rights. Without a stage to follow, the index is dropped.
+    Identify(Option<Box<Self>>),
     Describe,
     Rank {
         statistics: Option<Statistics>,
@@ -118,7 +128,8 @@ impl Inquiry {
                 Stage::Collect(partitioning.each_partition().map(|id| (id, Vec::new())).collect())
             }
             DROP if args.len() > 2 => return Err(reply_of(proto, |it| it.error(texts::SYNTAX))),
-            DROP | INFO => Stage::Describe,
+            DROP => Stage::Identify(None),
+            INFO => Stage::Describe,
             _ if args.len() > Request::WORDS_MAX => {
                 return Err(reply_of(proto, |it| it.error(TOO_MANY_WORDS)));
             }
@@ -127,7 +138,15 @@ impl Inquiry {
                 Err(error) => return Err(reply_of(proto, |it| put_error(&error, it))),
             },
         };
-        Ok(Self { id: spec.id, proto, most, partitioning, stage, fingerprint: None })
+        Ok(Self { id: spec.id, proto, most, partitioning, stage, fingerprint: None, fetches: 0 })
+    }
+
+    /// Begins with a round that only learns the prefixes of the index.
+    pub(crate) fn identify_first(&mut self) {
+        if !matches!(self.stage, Stage::List | Stage::Identify(_)) {
+            let next = core::mem::replace(&mut self.stage, Stage::List);
+            self.stage = Stage::Identify(Some(Box::new(next)));
+        }
     }
 
     /// The reply to a command if there is no such index.
@@ -158,7 +177,7 @@ impl Inquiry {
     pub(crate) fn memory(&self) -> usize {
         let of_key = |key: &Vec<u8>| size_of::<Ranked>() + key.len();
         match &self.stage {
-            Stage::List | Stage::Describe | Stage::Rank { .. } => 0,
+            Stage::List | Stage::Identify(_) | Stage::Describe | Stage::Rank { .. } => 0,
             Stage::Fetch { page, .. } => page.iter().map(|hit| of_key(&hit.key)).sum(),
             Stage::Collect(from) => from.values().map(of_key).sum(),
             Stage::Delete(keys) => keys.values().flatten().map(of_key).sum(),
@@ -177,6 +196,7 @@ impl Inquiry {
         let each = |plan| self.partitioning.each_partition().map(|id| step(id, &plan)).collect();
         match &self.stage {
             Stage::List => vec![step(first, &Plan::List)],
+            Stage::Identify(_) => vec![step(first, &Plan::Identify)],
             Stage::Describe => each(Plan::Describe),
             Stage::Rank { .. } if self.partitioning.partitions() == 1 => each(Plan::Page),
             Stage::Rank { statistics, with_contents } => {
@@ -225,7 +245,11 @@ impl Inquiry {
                     Stage::Collect(keys.iter().map(|(id, keys)| (*id, next(keys))).collect());
                 return Ok(Next::Round);
             }
-            Stage::Describe | Stage::Rank { .. } | Stage::Fetch { .. } | Stage::Collect(_) => {}
+            Stage::Identify(_)
+            | Stage::Describe
+            | Stage::Rank { .. }
+            | Stage::Fetch { .. }
+            | Stage::Collect(_) => {}
         }
         let decoded = replies.iter().map(|reply| Report::decode(reply));
         let reports: Vec<Report<'_>> =
@@ -255,12 +279,18 @@ impl Inquiry {
     fn advance(&mut self, reports: Vec<Report<'_>>, args: &Args<'_>) -> Result<Next, Malformed> {
         let request = || request_in(args).map_err(|_| Malformed);
         match core::mem::replace(&mut self.stage, Stage::List) {
-            Stage::Describe if self.id == DROP => Ok(Next::Drop),
+            Stage::Identify(None) => Ok(Next::Drop),
+            Stage::Identify(Some(next)) => {
+                self.stage = *next;
+                Ok(Next::Round)
+            }
             Stage::Describe => self.describe(reports),
             Stage::Rank { statistics, .. } => self.rank(reports, statistics, &request()?),
             Stage::Fetch { statistics, total, page } => {
                 if reports.iter().any(|report| matches!(report.finding, Finding::Changed)) {
-                    self.stage = Stage::Rank { statistics, with_contents: true };
+                    self.fetches += 1;
+                    let with_contents = self.fetches >= MOST_FETCHES;
+                    self.stage = Stage::Rank { statistics, with_contents };
                     return Ok(Next::Round);
                 }
                 self.end_fetch(reports, total, &page, &request()?)

@@ -12,13 +12,16 @@ const PAGE: u8 = 2;
 const RANK: u8 = 3;
 const FETCH: u8 = 4;
 const KEYS: u8 = 5;
+const IDENTIFY: u8 = 6;
 
 /// The first argument of a step.
 #[derive(Debug)]
 pub(super) enum Plan<'a> {
     /// The names of all indexes.
     List,
-    /// The definition and the size of one.
+    /// Only the identity of one.
+    Identify,
+    /// Its definition and its size.
     Describe,
     /// The whole reply to a search, because there is no other partition.
     Page,
@@ -43,6 +46,7 @@ impl<'a> Plan<'a> {
         let out = &mut bytes;
         match self {
             Self::List => put_u8(out, LIST),
+            Self::Identify => put_u8(out, IDENTIFY),
             Self::Describe => put_u8(out, DESCRIBE),
             Self::Page => put_u8(out, PAGE),
             Self::Rank { statistics, with_contents } => {
@@ -72,6 +76,7 @@ impl<'a> Plan<'a> {
         let mut reader = Reader::new(bytes);
         Ok(match reader.u8()? {
             LIST => Self::List,
+            IDENTIFY => Self::Identify,
             DESCRIBE => Self::Describe,
             PAGE => Self::Page,
             RANK => {

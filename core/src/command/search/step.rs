@@ -52,6 +52,10 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
         return Ok(());
     };
     match index.state() {
+        _ if matches!(plan, Plan::Identify) => {
+            Finding::Exists.put(index, 0, reply);
+            return Ok(());
+        }
         _ if matches!(plan, Plan::Describe) => {}
         IndexState::Ready => {}
         IndexState::OutOfMemory => return Err(NO_MEMORY.into()),
@@ -103,7 +107,9 @@ fn carry_out(
         }
         Plan::Fetch(hits) => search.fetch(hits, reply),
         Plan::Page => search.page(reply),
-        Plan::List | Plan::Describe | Plan::Keys { .. } => unreachable!("they need no query"),
+        Plan::List | Plan::Identify | Plan::Describe | Plan::Keys { .. } => {
+            unreachable!("they need no query")
+        }
     }
 }
 

@@ -351,7 +351,7 @@ impl Clients {
                 self.router.route(asked, partitions, context);
             }
             _ if asked.spec.id == KEYRANGE => self.parked.ranges.begin(asked, context),
-            _ if asked.spec.is_inquiry() => self.parked.searches.begin(asked, context),
+            _ if asked.spec.is_inquiry() => self.parked.searches.begin(asked, &self.users, context),
             _ if asked.spec.changes_indexes() => {
                 self.parked.change_indexes(asked, &self.router, partitions, context);
             }

@@ -33,7 +33,7 @@ pub(super) use watch::Watch;
 
 use crate::ids::Keyspace;
 use crate::placement::KeyspaceSet;
-use crate::store::Store;
+use crate::store::{Store, Version};
 use scan::Progress;
 
 /// The records, entries and vectors of one index.
@@ -51,7 +51,9 @@ pub(crate) struct SearchIndex {
 #[derive(Debug, Default)]
 pub(super) struct Indexes {
     all: Vec<SearchIndex>,
-    /// The digest of the keyspace of the catalog, when `all` last followed it.
+    /// The version of the catalog that `all` follows. The digest of its keyspace shows more quickly
+    /// that it is unchanged.
+    catalog_version: Option<Version>,
     catalog_digest: u128,
     /// The keyspaces whose tables keep their names in order.
     ordered: KeyspaceSet,

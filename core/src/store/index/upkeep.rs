@@ -22,7 +22,7 @@ const NAME_STEPS: u64 = 512;
 /// What one call may do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Upkeep {
-    /// The work for noted keys, in the steps of `driftless_search`. One key is always drained.
+    /// The work for noted keys, in the steps of `driftless_search`. One update is always made.
     pub(crate) drain_steps: u64,
     /// The work for scans.
     pub(crate) scan_steps: u64,
@@ -71,9 +71,10 @@ impl Store {
         if was_cleared && !planted!(IndexOutlivesFlush, upkeep.flaw) {
             self.indexes.retired.extend(all.drain(..).map(|index| index.contents));
         }
-        if was_cleared || !self.follows_catalog() {
+        if was_cleared || self.has_new_catalog() {
             all = self.follow_catalog(all);
         }
+        self.indexes.catalog_digest = self.digest_of(INDEXES.keyspace);
         self.drain(&mut all, upkeep);
         let mut steps = upkeep.scan_steps;
         for index in &mut all {
@@ -140,6 +141,12 @@ impl Store {
         self.digest_of(INDEXES.keyspace) == self.indexes.catalog_digest
     }
 
+    /// Scripts change the digest of that keyspace too.
+    fn has_new_catalog(&self) -> bool {
+        let version = || self.get(INDEXES).map(|value| value.version);
+        !self.follows_catalog() && version() != self.indexes.catalog_version
+    }
+
     fn search_watch(&self) -> Option<&Watch> {
         self.tables[usize::from(INDEXED_KEYSPACE.0)].watch.as_deref()
     }
@@ -165,7 +172,7 @@ impl Store {
 
     /// The indexes of the catalog. Those among the `old` ones stay as they are.
     fn follow_catalog(&mut self, mut old: Vec<SearchIndex>) -> Vec<SearchIndex> {
-        self.indexes.catalog_digest = self.digest_of(INDEXES.keyspace);
+        self.indexes.catalog_version = self.get(INDEXES).map(|value| value.version);
         let mut all = Vec::new();
         for stored in Catalog::of(self).0 {
             if let Some(at) = old.iter().position(|index| *index.stored == stored) {
@@ -190,24 +197,34 @@ impl Store {
         let place = &mut self.tables[usize::from(INDEXED_KEYSPACE.0)].watch;
         let mut watch: Box<Watch> = place.take().unwrap_or_default();
         watch.definitions = followed.map(|index| Arc::clone(index.contents.definition())).collect();
+        if let Some(note) = &mut watch.begun {
+            // The indexes may have other positions now.
+            note.indexes_done = 0;
+        }
         *place = (!all.is_empty() || watch.names.is_some()).then_some(watch);
     }
 
     fn drain(&mut self, all: &mut [SearchIndex], upkeep: Upkeep) {
         let mut spent = 0;
         while spent <= upkeep.drain_steps
-            && let Some(name) = self.watch_mut(INDEXED_KEYSPACE).and_then(Watch::take_note)
+            && let Some(mut note) = self.watch_mut(INDEXED_KEYSPACE).and_then(Watch::take_note)
         {
-            let is_gone = || self.get(Key { keyspace: INDEXED_KEYSPACE, name: &name }).is_none();
-            if planted!(IndexKeepsRemovedKeys, upkeep.flaw) && is_gone() {
+            let key = Key { keyspace: INDEXED_KEYSPACE, name: &note.name };
+            if planted!(IndexKeepsRemovedKeys, upkeep.flaw) && self.get(key).is_none() {
                 continue;
             }
-            for SearchIndex { contents, progress, .. } in &mut *all {
-                if contents.definition().covers(&name)
-                    && progress.state() != IndexState::OutOfMemory
-                {
-                    spent += self.reindex(&name, contents);
+            // A large key may be in many indexes, so the turn may end between two of them.
+            while spent <= upkeep.drain_steps
+                && let Some(index) = all.get_mut(note.indexes_done)
+            {
+                note.indexes_done += 1;
+                let is_followed = index.state() != IndexState::OutOfMemory;
+                if is_followed && index.contents.definition().covers(&note.name) {
+                    spent += self.reindex(&note.name, &mut index.contents);
                 }
+            }
+            if note.indexes_done < all.len() {
+                self.watch_mut(INDEXED_KEYSPACE).expect("it has had the note").begun = Some(note);
             }
         }
         self.indexes.has_backlog = self.search_watch().is_some_and(Watch::has_notes);

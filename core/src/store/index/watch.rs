@@ -23,9 +23,19 @@ pub(in crate::store) struct Watch {
     /// The keys that these cover, and that have changed since they were last read.
     noted: BTreeSet<Vec<u8>>,
     noted_bytes: usize,
+    /// One more of them, which only some indexes have read.
+    pub(super) begun: Option<Note>,
     /// Whether the table was emptied since the search indexes last looked.
     pub(super) was_cleared: bool,
     pub(super) names: Option<Names>,
+}
+
+/// A key that indexes have to read again.
+#[derive(Debug)]
+pub(super) struct Note {
+    pub(super) name: Vec<u8>,
+    /// The number of first indexes that have done so.
+    pub(super) indexes_done: usize,
 }
 
 /// The names of a table in order. They are cheap, so they follow each change at once.
@@ -73,11 +83,15 @@ impl Watch {
 
     /// Whether the search indexes have yet to follow some change.
     pub(super) fn has_notes(&self) -> bool {
-        self.was_cleared || !self.noted.is_empty()
+        self.was_cleared || self.begun.is_some() || !self.noted.is_empty()
     }
 
-    pub(super) fn take_note(&mut self) -> Option<Vec<u8>> {
-        self.noted.pop_first().inspect(|key| self.noted_bytes -= NOTE_BYTES + key.len())
+    pub(super) fn take_note(&mut self) -> Option<Note> {
+        self.begun.take().or_else(|| {
+            let name = self.noted.pop_first()?;
+            self.noted_bytes -= NOTE_BYTES + name.len();
+            Some(Note { name, indexes_done: 0 })
+        })
     }
 
     pub(super) fn all_names(&self) -> Option<&Sorted> {

@@ -9,6 +9,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::bytes::Malformed;
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
 use crate::command::{Inquiry, Merge, Question, SearchNext as Next, each_reply};
@@ -33,6 +34,7 @@ const LONGEST_PAUSE: Span = Span::millis(64);
 const ROUNDS_A_TURN: usize = 4;
 
 const REPLACED: &str = "TRYAGAIN The index is being created or dropped";
+const MALFORMED: &[u8] = b"-ERR a partition has sent a malformed reply to a search\r\n";
 
 /// The open commands of one engine's clients.
 #[derive(Debug, Default)]
@@ -46,6 +48,8 @@ pub(in crate::engine) struct Searches {
 struct Search {
     command: StoredCommand,
     inquiry: Inquiry,
+    /// Whether its user may not read all keys.
+    is_restricted: bool,
     /// Whether a round is on its way.
     is_asking: bool,
     /// Whether DD may have deleted keys.
@@ -61,6 +65,7 @@ impl Searches {
     pub(in crate::engine::clients) fn begin(
         &mut self,
         asked: &Asked<'_>,
+        users: &Users,
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
@@ -70,7 +75,8 @@ impl Searches {
         if refuses_copies(asked, context.partitioning.partitions() as usize, context) {
             return;
         }
-        let inquiry = match inquiry_of(asked, context) {
+        let is_restricted = !may_use(asked, &[b""], false, users, context);
+        let inquiry = match inquiry_of(asked, is_restricted, context) {
             Ok(inquiry) => inquiry,
             Err(error) => return context.reply_bytes(ticket, &error),
         };
@@ -80,6 +86,7 @@ impl Searches {
         let search = Search {
             command,
             inquiry,
+            is_restricted,
             is_asking: false,
             has_deleted: false,
             paused_since: None,
@@ -141,7 +148,7 @@ impl Searches {
                 ));
             }),
             Next::Replaced => search.pause(context, |reply| reply.error(REPLACED)),
-            Next::Denied => Some(search.deny(refusals, context)),
+            Next::Denied => Some(search.failure(search.deny(refusals, context))),
             Next::Drop => return Some(search.command),
             Next::Reply(reply) => Some(reply),
             Next::Failed(error) => Some(search.failure(error)),
@@ -199,22 +206,18 @@ impl Search {
         if self.inquiry.partitioning() != context.partitioning {
             return Next::Round;
         }
-        let client = context.sessions.client(self.command.ticket.client);
-        let connection = &client.expect("its command is open").connection;
-        let user = &connection.account.as_ref().unwrap_or(users.accounts.default_account()).user;
-        let spec = self.command.spec;
-        let writes = self.inquiry.writes_keys();
-        let may_use = |prefixes: &[&[u8]]| {
-            connection.is_of_node || user.may_use_prefixes(spec, prefixes, writes)
-        };
         let mut buffer = ArgsBuffer::default();
-        let args = self.command.args(&mut buffer);
-        let next = self.inquiry.take(each_reply(replies).collect(), &args, may_use, context.flaw);
-        next.expect("partitions reply as their plans say")
+        let asked = &self.command.asked(&mut buffer);
+        let writes = self.inquiry.writes_keys();
+        let may_use = |prefixes: &[&[u8]]| may_use(asked, prefixes, writes, users, context);
+        let next =
+            self.inquiry.take(each_reply(replies).collect(), &asked.args, may_use, context.flaw);
+        next.unwrap_or_else(|Malformed| Next::Failed(MALFORMED.to_vec()))
     }
 
     fn restart(&mut self, context: &Context<'_>) {
-        let inquiry = inquiry_of(&self.command.asked(&mut ArgsBuffer::default()), context);
+        let mut buffer = ArgsBuffer::default();
+        let inquiry = inquiry_of(&self.command.asked(&mut buffer), self.is_restricted, context);
         self.inquiry = inquiry.expect("its arguments were checked");
     }
 
@@ -263,7 +266,29 @@ impl Search {
     }
 }
 
-fn inquiry_of(asked: &Asked<'_>, context: &Context<'_>) -> Result<Inquiry, Vec<u8>> {
+fn inquiry_of(
+    asked: &Asked<'_>,
+    is_restricted: bool,
+    context: &Context<'_>,
+) -> Result<Inquiry, Vec<u8>> {
     let most = context.config.limits.result_bytes;
-    Inquiry::begin(asked.spec, &asked.args, *context.partitioning, asked.proto, most)
+    let mut inquiry =
+        Inquiry::begin(asked.spec, &asked.args, *context.partitioning, asked.proto, most)?;
+    if is_restricted {
+        inquiry.identify_first();
+    }
+    Ok(inquiry)
+}
+
+/// Whether the user of a command may run it on an index with these prefixes.
+fn may_use(
+    asked: &Asked<'_>,
+    prefixes: &[&[u8]],
+    writes: bool,
+    users: &Users,
+    context: &Context<'_>,
+) -> bool {
+    let client = context.sessions.client(asked.ticket.client).expect("its command is open");
+    let account = client.connection.account.as_ref().unwrap_or(users.accounts.default_account());
+    client.connection.is_of_node || account.user.may_use_prefixes(asked.spec, prefixes, writes)
 }
