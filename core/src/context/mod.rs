@@ -30,8 +30,8 @@ use crate::config::{EngineConfig, Flaw, planted};
 use crate::extra::ExtraOutputs;
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
-    self, Answer, BackupAnswer, BackupOutcome, Eventual, Fate, Finding, Forward, Handback, Lines,
-    Memo, Message, QueryReply, Ticket,
+    self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Memo, Message, QueryReply,
+    Ticket,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -490,35 +490,25 @@ impl Context<'_> {
     pub(crate) fn answer_query(&mut self, to: NodeId, reply: &QueryReply<'_>) {
         let message = Message::QueryReply(*reply);
         if to != self.config.node {
-            let long_part = match reply.finding {
-                Finding::Users(list) => list.users,
-                Finding::Changes(changed) => changed.keys,
-                Finding::Backup(BackupAnswer {
-                    outcome: BackupOutcome::Page(_, chunk), ..
-                }) => Some(chunk),
-                _ => None,
-            };
-            let length = match reply.finding {
-                Finding::NotLeader { question, .. } => question.payload().len(),
-                _ => long_part.map_or(message.payload_len(), <[u8]>::len),
-            };
-            self.send_any_length(to, &message, length);
+            self.send_any_length(to, &message, reply.long_part());
         } else if self.is_long_locally(&message) {
             self.lines.push_local(reply.engine, &message);
         } else if reply.engine != self.config.engine {
             message::send(&mut self.out.handoffs, reply.engine.0.into(), &message);
-        } else if let Finding::Early { ticket, term, index } = reply.finding {
-            // It passes the inbox, because a WAIT may follow in this turn.
-            if self.sessions.is_open(ticket) {
-                self.sessions.unconfirmed.add(
-                    ticket,
-                    reply.partition,
-                    (term, index),
-                    self.now.mono,
-                );
-            }
         } else {
-            message::put(self.inbox, &message);
+            self.answer_own_query(reply);
+        }
+    }
+
+    /// Answers a query of this engine.
+    fn answer_own_query(&mut self, reply: &QueryReply<'_>) {
+        let Finding::Early { ticket, term, index } = reply.finding else {
+            message::put(self.inbox, &Message::QueryReply(*reply));
+            return;
+        };
+        // This one skips the inbox, because a WAIT may follow in the same turn.
+        if self.sessions.is_open(ticket) {
+            self.sessions.unconfirmed.add(ticket, reply.partition, (term, index), self.now.mono);
         }
     }
 

@@ -8,8 +8,8 @@ use core::mem::take;
 use super::decode::{answered_by, decode, is_answer, length_of};
 use super::encode::{finish_before, put};
 use super::{
-    CommandName, Eventual, Finding, Fragment, Message, Order, Query, QueryReply, Question, Report,
-    send,
+    BackupAnswer, BackupOutcome, CommandName, Eventual, Finding, Fragment, Message, Order, Query,
+    QueryReply, Question, Report, send,
 };
 use crate::bytes::{BufferPool, Malformed};
 use crate::config::Size;
@@ -95,6 +95,21 @@ fn long_part(message: &Message<'_>) -> usize {
         Message::Published(published) => published.message.len(),
         Message::Eventual(_, message) => message.long_part(),
         _ => 0,
+    }
+}
+
+impl QueryReply<'_> {
+    /// The length of the part that makes it long.
+    pub(crate) fn long_part(&self) -> usize {
+        match self.finding {
+            Finding::NotLeader { question, .. } => question.payload().len(),
+            Finding::Users(list) => list.users.map_or(0, <[u8]>::len),
+            Finding::Changes(changed) => changed.keys.map_or(0, <[u8]>::len),
+            Finding::Backup(BackupAnswer { outcome: BackupOutcome::Page(_, chunk), .. }) => {
+                chunk.len()
+            }
+            _ => Message::QueryReply(*self).payload_len(),
+        }
     }
 }
 

@@ -128,18 +128,16 @@ impl Clients<'_> {
 
     /// Compares all replicas with the model, at the end of the workload.
     pub(crate) fn check_model(&mut self) {
-        let threads = self
-            .machines
-            .nodes
-            .iter()
-            .flat_map(|node| &node.threads)
-            .filter(|_| self.connections.follows_logs);
+        if !self.connections.follows_logs {
+            return;
+        }
         let at = Moment(self.machines.now);
+        let threads = self.machines.nodes.iter().flat_map(|node| &node.threads);
+        let mut engines = threads.filter_map(|thread| thread.engine.as_ref());
+        let model = &mut self.connections.model;
         let rows = &mut self.counts.rows;
-        let mut engines =
-            threads.filter_map(|thread| thread.engine.as_ref()).collect::<Vec<_>>().into_iter();
-        let verdict =
-            engines.try_for_each(|it| self.connections.model.after_turn(at, it, true, rows));
+        let is_thorough = true;
+        let verdict = engines.try_for_each(|it| model.after_turn(at, it, is_thorough, rows));
         self.report_finding(verdict);
         // Disks are wiped from now on, so terms may be used again.
         self.connections.follows_logs = false;

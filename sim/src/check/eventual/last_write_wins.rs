@@ -58,62 +58,74 @@ pub(super) fn swept(partition: &Partition, node: NodeId, removed: &[Dot], found:
     }
 }
 
-/// Checks the state at which the target has converged.
+/// Checks the state at which the target has converged: no value is left below a floor that was
+/// promised to stay.
 pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations) {
     let ledger = &partition.ledger;
     let records = end.dots.iter().filter_map(|dot| ledger.get(*dot));
-    for left in records.filter(|it| it.kind().is_some()) {
-        let wins = |it: &&Written| it.itself == Kept::Promised && it.buries(left);
-        if let Some(floor) = ledger.rivals(left).find(wins) {
+    let values = records.filter(|record| record.kind().is_some());
+    for value in values {
+        let must_win = |rival: &&Written| rival.itself == Kept::Promised && rival.buries(value);
+        let Some(floor) = ledger.rivals(value).find(must_win) else { continue };
+        let excuse = ledger.rivals(value).find_map(|rival| excuse(partition, value, rival));
+        if let Some(excuse) = excuse {
+            excuse.count();
+        } else {
             let id = partition.id.0;
-            match ledger.rivals(left).find_map(|rival| excuse(partition, left, rival)) {
-                Some(excuse) => excuse.count(),
-                None => {
-                    found.report(NAME, || format!("partition {id}: {left} has outlived {floor}"));
-                }
-            }
+            found.report(NAME, || format!("partition {id}: {value} has outlived {floor}"));
         }
     }
 }
 
-/// Why a rival may have replaced the floors above a record, and yet not have removed that record.
-fn excuse(partition: &Partition, left: &Written, rival: &Written) -> Option<Excuse> {
-    if !rival.is_floor() || rival.record.time < left.record.time {
+/// Why a rival may have replaced the floors above a value, and yet not have removed that value.
+fn excuse(partition: &Partition, value: &Written, rival: &Written) -> Option<Excuse> {
+    if !rival.is_floor() || rival.record.time < value.record.time {
         return None;
     }
-    if !rival.buries(left) {
+    if !rival.buries(value) {
         // The tombstone of an evicted string has the time of that string, but another dot.
-        let is_evicted = partition.evicted.contains(&Place::of(&left.record));
+        let is_evicted = partition.evicted.contains(&Place::of(&value.record));
         return (is_evicted && rival.kind().is_none()).then_some(Excuse::Evicted);
     }
     if rival.itself == Kept::Excused {
         return Some(Excuse::ReplicaGone);
     }
-    if partition.ledger.rivals(left).any(|other| other.displaces(rival)) {
-        if Some(rival.at) <= partition.older_until {
-            return Some(Excuse::FloorBeforeUpgrade);
-        }
-        // The tombstone that takes the place of a string is one tick below it (R20).
-        let is_heir = |it: &Written| {
-            it.record.content == RecordContent::Tombstone
-                && it.record.time.0 + 1 == rival.record.time.0
-        };
-        if rival.record.time.0 <= left.record.time.0 + 1
-            && partition.ledger.rivals(left).any(is_heir)
-        {
-            return Some(Excuse::TiedWithFloor);
-        }
+    excuse_if_displaced(partition, value, rival)
+        .or_else(|| excuse_if_swept(partition, value, rival))
+}
+
+/// Why a floor may have lost its effect when another record took its place.
+fn excuse_if_displaced(partition: &Partition, value: &Written, floor: &Written) -> Option<Excuse> {
+    let rivals = || partition.ledger.rivals(value);
+    if !rivals().any(|other| other.displaces(floor)) {
+        return None;
     }
+    if Some(floor.at) <= partition.older_until {
+        return Some(Excuse::FloorBeforeUpgrade);
+    }
+    // The tombstone that takes the place of a string is one tick below it (R20).
+    let is_heir = |it: &Written| {
+        it.record.content == RecordContent::Tombstone && it.record.time.0 + 1 == floor.record.time.0
+    };
+    let is_tied = floor.record.time.0 <= value.record.time.0 + 1;
+    (is_tied && rivals().any(is_heir)).then_some(Excuse::TiedWithFloor)
+}
+
+/// Why a floor may have been swept before it met the value.
+fn excuse_if_swept(partition: &Partition, value: &Written, floor: &Written) -> Option<Excuse> {
     // A slot keeps the time of the first one that it continues.
-    let is_backdated = partition
-        .ledger
-        .rivals(left)
-        .any(|it| it.record.time == left.record.time && partition.backdated.contains(&it.dot()));
-    partition.sweeps.of(rival.dot()).find_map(|(sweep, is_early)| {
-        is_early
-            .then_some(Excuse::EarlySweep)
-            .or(is_backdated.then_some(Excuse::ClockWentBack))
-            .or_else(|| sweep.may_miss(partition, left.writer, left.at.min(rival.at)))
+    let backdates = |it: &Written| {
+        it.record.time == value.record.time && partition.backdated.contains(&it.dot())
+    };
+    let is_backdated = partition.ledger.rivals(value).any(backdates);
+    partition.sweeps.of(floor.dot()).find_map(|(sweep, is_early)| {
+        if is_early {
+            Some(Excuse::EarlySweep)
+        } else if is_backdated {
+            Some(Excuse::ClockWentBack)
+        } else {
+            sweep.may_miss(partition, value.writer, value.at.min(floor.at))
+        }
     })
 }
 

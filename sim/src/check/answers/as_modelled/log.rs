@@ -548,6 +548,8 @@ impl Log {
         }
     }
 
+    /// Runs a write on the model, unless a watched key has changed. Returns the reply that it must
+    /// have had.
     fn write(
         &mut self,
         work: &Work,
@@ -556,14 +558,15 @@ impl Log {
         state: &mut State,
     ) -> Answer {
         let before = state.database.clone();
-        let mut is_known = true;
-        for key in watched {
-            match self.versions.is_unchanged(&before, key) {
-                Some(false) if !state.is_unsure => return Answer::Null,
-                has => is_known &= has.is_some(),
-            }
+        let is_unchanged = |key| self.versions.is_unchanged(&before, key);
+        let has_change = watched.iter().any(|key| is_unchanged(key) == Some(false));
+        // A model in doubt may be wrong about the change, so it lets the write run.
+        if has_change && !state.is_unsure {
+            return Answer::Null;
         }
-        state.is_unsure |= Excuse::VersionUnknown.count_if(!is_known);
+        let has_unknown_version = watched.iter().any(|key| is_unchanged(key).is_none());
+        state.is_unsure |= Excuse::VersionUnknown.count_if(has_unknown_version);
+
         // The doubt before this write decides its answer.
         let was_unsure = state.is_unsure;
         let answer = state.run(work, site);
