@@ -4,16 +4,17 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 use crate::cargo::build;
 use crate::http::{Kept, get};
 use crate::process::peak_bytes;
+use crate::running::Running;
 
 /// Both ways in which a node serves the sockets of its clients.
 pub const IO_THREADS: [&str; 2] = ["--io-threads=0", "--io-threads=2"];
@@ -36,7 +37,7 @@ pub struct Cluster {
 
 #[derive(Debug)]
 struct Node {
-    process: Option<Child>,
+    process: Option<Running>,
     /// The program, if it is not that of this checkout.
     program: Option<PathBuf>,
     host: Ipv4Addr,
@@ -194,7 +195,7 @@ impl Cluster {
     pub fn refusal(&mut self, at: usize) -> String {
         self.spawn(at);
         let process = self.nodes[at].process.as_mut().expect("the node was spawned");
-        let status = until("the node ends", || process.try_wait().expect("a child can be asked"));
+        let status = process.await_end();
         assert!(!status.success(), "the node ends with an error");
         self.nodes[at].process = None;
         self.log(at).lines().last().unwrap_or_default().to_owned()
@@ -303,9 +304,7 @@ impl Cluster {
 
     /// Kills a node's process, as `kill -9` does.
     pub fn kill(&mut self, at: usize) {
-        let mut process = self.nodes[at].process.take().expect("only a running node is killed");
-        process.kill().expect("a child can be killed");
-        process.wait().expect("a killed child ends");
+        self.nodes[at].process.take().expect("only a running node is killed").end();
     }
 
     /// Starts a killed node again on its old directory, and waits until it accepts connections.
@@ -334,16 +333,14 @@ impl Cluster {
     /// Sends a signal to a node.
     pub fn signal(&self, at: usize, signal: Signal) {
         // The end of a `kill` program could interrupt the reads of other threads with its SIGCHLD.
-        let process =
-            Pid::from_raw(self.process(at).cast_signed()).expect("a process has a number");
-        kill_process(process, signal).expect("a child can be signalled");
+        self.nodes[at].process.as_ref().expect("only a running node has a process").signal(signal);
     }
 
     /// Stops a node by SIGTERM, as a service manager does. Returns its exit code.
     pub fn stop(&mut self, at: usize) -> Option<i32> {
         self.begin_stop(at);
         let mut process = self.nodes[at].process.take().expect("only a running node is stopped");
-        until("the node stops", || process.try_wait().expect("a child can be asked")).code()
+        process.await_end().code()
     }
 
     /// The log of a node so far.
@@ -381,7 +378,7 @@ impl Cluster {
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file has more than one handle"))
             .stderr(log);
-        node.process = Some(command.spawn().expect("the node starts"));
+        node.process = Some(Running::start(&mut command));
     }
 
     fn wait_until_listening(&mut self, at: usize) {
@@ -417,11 +414,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for node in &mut self.nodes {
-            if let Some(mut process) = node.process.take() {
-                // It may have ended already, and there is no way to report an error here.
-                let _ = process.kill();
-                let _ = process.wait();
-            }
+            node.process = None;
         }
         if std::thread::panicking() {
             eprintln!("the cluster's files and logs are in {}", self.directory.display());

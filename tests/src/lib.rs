@@ -14,6 +14,7 @@ pub mod load;
 pub mod process;
 pub mod rehearsal;
 pub mod ring;
+pub mod running;
 pub mod slips;
 pub mod source;
 pub mod ulimit;

@@ -2,5 +2,6 @@
 
 mod alone;
 mod engines;
+mod host;
 mod safety;
 mod three_nodes;

@@ -1,18 +1,19 @@
 //! `cli --watch`: each change once and in order, through crashes and reshardings.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, binary, until};
 use driftless_tests::ring;
+use driftless_tests::running::Running;
 use serde_json::{Value, json};
 
 use crate::cli::session;
 
 /// A client that watches the keys `w*`.
 struct Watcher {
-    client: Child,
+    client: Running,
     port: String,
     lines: Receiver<String>,
 }
@@ -20,11 +21,9 @@ struct Watcher {
 impl Watcher {
     fn start(cluster: &Cluster) -> Self {
         let port = cluster.address(0).port().to_string();
-        let mut client = Command::new(binary())
-            .args(["cli", "-p", &port, "--json", "--watch", "w*"])
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the client starts");
+        let mut command = Command::new(binary());
+        command.args(["cli", "-p", &port, "--json", "--watch", "w*"]).stdout(Stdio::piped());
+        let mut client = Running::start(&mut command);
         let shown = BufReader::new(client.stdout.take().expect("it was asked to be piped"));
         let (tell, lines) = channel();
         std::thread::spawn(move || {
@@ -62,13 +61,6 @@ impl Watcher {
             let expected = json!({"seen_ms": null, "change": "set", "key": "w", "value": value, "ends_at_ms": null});
             assert_eq!(self.next(), expected, "each once and in order");
         }
-    }
-}
-
-impl Drop for Watcher {
-    fn drop(&mut self) {
-        let _ = self.client.kill();
-        let _ = self.client.wait();
     }
 }
 

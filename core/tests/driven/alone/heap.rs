@@ -26,7 +26,7 @@ fn node_with(heap: Heap, elsewhere: Usage) -> Node {
 fn a_critical_heap_stops_growing_writes_and_evicts_no_key() {
     let mut node = node_with(Heap::new(LIMIT, LIMIT, Held::default()), Usage::default());
     node.run(6_000);
-    assert_eq!(node.engine.full(), Some(Resource::Memory));
+    assert_eq!(node.host.engine.full(), Some(Resource::Memory));
     assert!(node.ask(&["SET", "l", "v"]).starts_with("-OOM"));
     assert_eq!(node.ask(&["GET", "k"]), "$1\r\nv\r\n");
     assert_eq!(node.ask(&["DBSIZE"]), ":1\r\n");
@@ -45,7 +45,7 @@ fn only_keys_beyond_the_hard_limit_stop_a_node() {
     for (held, keys, stops) in [(16, 12, true), (16, 8, false), (13, 12, false)] {
         let heap = Heap::new(LIMIT, held << 20, Held::default().with(Holder::Keys, keys << 20));
         let node = node_with(heap, Usage { data: (keys as u64) << 20, ..Usage::default() });
-        let needed = node.engine.outgrown_by().map(|bytes| bytes >> 20);
+        let needed = node.host.engine.outgrown_by().map(|bytes| bytes >> 20);
         assert_eq!(needed, stops.then_some(keys), "{held} MB with {keys} MB of keys");
     }
 }
@@ -56,9 +56,9 @@ fn futile_defragmentation_rests_until_the_gap_widens() {
     let begins = [(13, 100), (13, 100), (14, 2_100), (14, 2_100), (14, 2_100), (14, 100), (4, 100)]
         .map(|(held, wait)| {
             node.turn(|turn| turn.heap(Heap::new(LIMIT, held << 20, Held::default())));
-            let has_begun = node.engine.books().is_defragmenting();
+            let has_begun = node.host.engine.books().is_defragmenting();
             node.run(wait);
-            assert!(!node.engine.books().is_defragmenting());
+            assert!(!node.host.engine.books().is_defragmenting());
             has_begun
         });
     assert_eq!(begins, [true, false, true, true, false, true, false]);
@@ -72,7 +72,7 @@ fn a_suspect_is_closed_after_the_defragmentation_though_it_asks_in_every_turn() 
     assert_eq!(node.ask(&["GET", &"x".repeat(3 << 20)]), "+QUEUED\r\n");
     let heap = Heap::new(LIMIT, LIMIT / 32 * 29, Held::default());
     node.turn(|turn| turn.heap(heap));
-    assert_eq!(node.engine.evicted_clients(), 0);
+    assert_eq!(node.host.engine.evicted_clients(), 0);
     let mut buffer = ArgsBuffer::default();
     let mut bytes = Vec::new();
     let ping = buffer.compose(&mut bytes, &[b"PING"]);
@@ -83,5 +83,5 @@ fn a_suspect_is_closed_after_the_defragmentation_though_it_asks_in_every_turn() 
             _ = turn.request(ClientId(0), &ping);
         });
     }
-    assert_eq!(node.engine.evicted_clients(), 1);
+    assert_eq!(node.host.engine.evicted_clients(), 1);
 }

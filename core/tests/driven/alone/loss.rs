@@ -23,10 +23,10 @@ fn files() -> Files {
     for key in 0..KEYS {
         assert_eq!(node.ask(&["SET", &format!("key{key}"), &"x".repeat(100)]), "+OK\r\n");
     }
-    let node = Node::start(node.files, &limits(), false).expect("the files are intact");
+    let node = Node::start(node.host.files, &limits(), false).expect("the files are intact");
     let is_snapshot = |file: &FileId| matches!(file, FileId::Snapshot { .. });
-    assert!(node.files.keys().any(is_snapshot), "there is a snapshot");
-    node.files
+    assert!(node.host.files.keys().any(is_snapshot), "there is a snapshot");
+    node.host.files
 }
 
 #[test]
@@ -50,14 +50,14 @@ fn a_flipped_bit_loses_only_the_damaged_part_and_only_if_accepted() {
             let mut node =
                 Node::start(spoiled, &limits(), true).expect("the intact part is recovered");
             let is_accepted = |event: &Event| matches!(event, Event::LossAccepted { .. });
-            assert!(node.events.iter().any(is_accepted), "{file:?} at {at}");
+            assert!(node.host.events.iter().any(is_accepted), "{file:?} at {at}");
             let left = node.keys();
             // A chunk of the snapshot has a few keys, and an entry of the log has one.
             assert!(left + 10 >= KEYS, "{file:?} at {at}: {left} keys are left");
             given_up += KEYS - left;
             assert_eq!(node.ask(&["SET", "new", "1"]), "+OK\r\n");
             let mut again =
-                Node::start(node.files, &limits(), false).expect("the loss was accepted");
+                Node::start(node.host.files, &limits(), false).expect("the loss was accepted");
             assert_eq!(again.keys(), left + 1, "{file:?} at {at}");
         }
     }
@@ -72,7 +72,7 @@ fn what_is_recovered_behind_a_damaged_part_stays_at_the_next_start() {
     for key in 0..KEYS {
         assert_eq!(node.ask(&["SET", &format!("key{key}"), &"x".repeat(100)]), "+OK\r\n");
     }
-    let mut files = node.files;
+    let mut files = node.host.files;
     let log = files.get_mut(&FileId::Segment(1)).expect("there is a log");
     let middle = log.len() / 2;
     log[middle] ^= 1;
@@ -80,7 +80,7 @@ fn what_is_recovered_behind_a_damaged_part_stays_at_the_next_start() {
     assert_eq!(node.ask(&["SET", "new", "1"]), "+OK\r\n");
     let left = node.keys();
     assert!(left + 2 > KEYS, "{left} keys are left");
-    let mut again = Node::start(node.files, &limits, false).expect("the loss was accepted");
+    let mut again = Node::start(node.host.files, &limits, false).expect("the loss was accepted");
     assert_eq!(again.keys(), left);
 }
 
@@ -91,7 +91,7 @@ fn a_ring_from_a_damaged_file_stays_at_the_next_start() {
     // The first ring does not know the new partitions.
     node.ask(&["RING", "SET", "partitions", "2"]);
     node.run(5_000);
-    let mut files = node.files;
+    let mut files = node.host.files;
     for (file, bytes) in &mut files {
         if matches!(file, FileId::Snapshot { partition: PartitionId::RING_COPY, .. }) {
             *bytes.last_mut().expect("it has a footer") ^= 1;
@@ -99,6 +99,6 @@ fn a_ring_from_a_damaged_file_stays_at_the_next_start() {
     }
     assert!(Node::start_with_ring(files.clone(), false).is_err());
     let node = Node::start_with_ring(files, true).expect("the ring is recovered");
-    let mut again = Node::start_with_ring(node.files, false).expect("the loss was accepted");
+    let mut again = Node::start_with_ring(node.host.files, false).expect("the loss was accepted");
     assert_eq!(again.keys(), 1);
 }

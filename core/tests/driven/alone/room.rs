@@ -13,13 +13,13 @@ fn limits() -> Limits {
 /// snapshots made.
 fn write(node: &mut Node, count: usize, key: impl Fn(usize) -> String) -> (u64, usize) {
     let mut most = 0;
-    node.events.clear();
+    node.host.events.clear();
     for number in 0..count {
         assert_eq!(node.ask(&["SET", &key(number), &"x".repeat(1_000)]), "+OK\r\n");
-        most = most.max(node.engine.log_bytes());
+        most = most.max(node.host.engine.log_bytes());
     }
     let made = |event: &&Event| matches!(event, Event::SnapshotMade { .. });
-    (most, node.events.iter().filter(made).count())
+    (most, node.host.events.iter().filter(made).count())
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn the_log_takes_at_most_a_third_of_the_volume() {
     let (most, _) = write(&mut node, 2_000, |_| "key".to_owned());
     // Another segment is begun before the oldest is removed.
     assert!(most < (50 + 2 * 24) << 10, "{most} bytes");
-    let files: usize = node.files.values().map(Vec::len).sum();
+    let files: usize = node.host.files.values().map(Vec::len).sum();
     assert!(files < 150 << 10, "{files} bytes");
 }
 

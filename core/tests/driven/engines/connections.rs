@@ -34,7 +34,7 @@ fn a_pause_of_writes_holds_what_redis_holds() {
     assert_eq!(info(&mut node, "blocked_clients"), "2");
     assert_eq!(node.ask(0, "CLIENT LIST").matches("b db=").count(), 2, "both have the flag");
     assert_eq!(node.request(0, 0, "CLIENT UNPAUSE"), Admission::Taken);
-    assert!(node.threads[0].wake <= node.now + 1, "held commands go on at once");
+    assert!(node.threads[0].host.wake <= node.now + 1, "held commands go on at once");
     node.run(50);
     assert_eq!(info(&mut node, "blocked_clients"), "0");
 }
@@ -63,7 +63,7 @@ fn a_muted_answer_asks_for_a_turn_if_commands_wait_behind_it() {
             continue;
         }
         // The disk answers. Like a driver, the test offers the command again only in a later turn.
-        let synced = std::mem::take(&mut node.threads[0].synced);
+        let synced = node.threads[0].host.take_synced(node.now);
         node.turn(0, |turn| synced.into_iter().for_each(|token| turn.disk_synced(token)));
         node.run(1);
     }
@@ -77,7 +77,7 @@ fn a_muted_answer_asks_for_a_turn_if_commands_wait_behind_it() {
         let handoffs = std::mem::take(&mut node.threads[at].handoffs);
         node.turn(at, |turn| handoffs.iter().for_each(|(from, bytes)| turn.handoff(*from, bytes)));
     }
-    assert!(node.threads[0].wake <= node.now + 1, "the driver has seen no answer");
+    assert!(node.threads[0].host.wake <= node.now + 1, "the driver has seen no answer");
 }
 
 #[test]
@@ -93,8 +93,8 @@ fn only_silent_clients_time_out() {
         assert_eq!(node.ask(0, "CONFIG SET timeout 2"), "+OK\r\n");
         assert_eq!(node.request(0, 1, line), Admission::Taken);
         node.run(6_000);
-        assert_eq!(node.threads[0].closes.contains(&1), closes, "{line}");
-        let standing = node.threads[0].engine.standing(ClientId(1));
+        assert_eq!(node.threads[0].host.closed.contains(&ClientId(1)), closes, "{line}");
+        let standing = node.threads[0].host.engine.standing(ClientId(1));
         assert_eq!(standing == Standing::Killed, closes, "{line}");
     }
 }
@@ -107,9 +107,12 @@ fn a_client_is_not_silent_while_its_engine_stalls() {
     node.run(100);
     node.now += 5_000 * MS;
     node.run(500);
-    assert!(!node.threads[0].closes.contains(&1), "it was silent for only 600 ms beside the stall");
+    assert!(
+        !node.threads[0].host.closed.contains(&ClientId(1)),
+        "it was silent for only 600 ms beside the stall"
+    );
     node.run(4_000);
-    assert!(node.threads[0].closes.contains(&1));
+    assert!(node.threads[0].host.closed.contains(&ClientId(1)));
 }
 
 #[test]
@@ -123,7 +126,7 @@ fn a_client_that_reads_or_is_paused_is_not_silent() {
         assert_eq!(node.request(0, 1, "SET a 1"), Admission::Busy);
         node.run(1_000);
     }
-    assert!(node.threads[0].closes.is_empty());
+    assert!(node.threads[0].host.closed.is_empty());
     node.run(3_000);
-    assert!(node.threads[0].closes.contains(&0), "it has stopped reading");
+    assert!(node.threads[0].host.closed.contains(&ClientId(0)), "it has stopped reading");
 }

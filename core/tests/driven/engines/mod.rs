@@ -7,27 +7,17 @@ use std::sync::Arc;
 
 use driftless_core::command::connection::{Measured, Process};
 use driftless_core::config::EngineConfig;
-use driftless_core::outputs::DiskOp;
-use driftless_core::placement::{Placement, Site};
-use driftless_core::resp::ArgsBuffer;
-use driftless_core::rng::Seed;
 use driftless_core::{
-    Admission, ClientId, ClusterId, Engine, EngineId, Instant, NodeId, Now, Outputs, Recovery,
-    Span, SyncToken, Turn, WallTime, Work, WorkDone,
+    Admission, ClientId, ClusterId, EngineId, NodeId, Span, Turn, Work, WorkDone,
 };
 
-const MS: u64 = 1_000_000;
+use crate::host::{self, Files, Host, MS, now, offer};
 
 struct Thread {
-    engine: Engine,
-    out: Outputs,
+    host: Host,
     handoffs: Vec<(EngineId, Vec<u8>)>,
-    synced: Vec<SyncToken>,
     worked: Vec<WorkDone>,
-    replies: Vec<(u32, Vec<u8>)>,
-    closes: Vec<u32>,
     settings: Vec<(&'static str, String)>,
-    wake: u64,
 }
 
 /// A node with two engines, each with two clients: 0 and 1.
@@ -38,34 +28,17 @@ struct Node {
 
 impl Node {
     fn new() -> Self {
-        let site = Site { node: NodeId(1), weight: 100, zone: 0 };
-        let placement = Arc::new(Placement::first(&[site], 4, 1));
+        let placement = Arc::new(host::placement(1, 4, 1));
         let thread = |number: u8| {
             let config = EngineConfig {
                 engine: EngineId(number),
                 engines: 2,
                 ..EngineConfig::new(ClusterId(7), NodeId(1))
             };
-            let mut out = Outputs::default();
-            let engine = Recovery::new(config, &placement, Seed::from_number(number.into()), &[])
-                .finish(now(1), &mut out)
-                .expect("an empty disk is valid");
-            let synced = syncs(&out).collect();
-            let handoffs = Vec::new();
-            let replies = Vec::new();
-            let closes = Vec::new();
-            let settings = Vec::new();
-            Thread {
-                engine,
-                out,
-                handoffs,
-                synced,
-                worked: Vec::new(),
-                replies,
-                closes,
-                settings,
-                wake: 0,
-            }
+            let recovery = host::recovery(config, &placement, number.into(), &Files::new());
+            let host =
+                Host::start(recovery, Files::new(), now(1), 1).expect("an empty disk is valid");
+            Thread { host, handoffs: Vec::new(), worked: Vec::new(), settings: Vec::new() }
         };
         let mut node = Self { now: MS, threads: (0..2).map(thread).collect() };
         for at in 0..2 {
@@ -81,24 +54,16 @@ impl Node {
     fn turn<T>(&mut self, at: usize, play: impl FnOnce(&mut Turn<'_>) -> T) -> T {
         self.now += 1;
         let thread = &mut self.threads[at];
-        thread.out.clear();
-        let mut turn = thread.engine.turn(now(self.now), &mut thread.out);
-        let played = play(&mut turn);
-        turn.finish();
-        thread.engine.check();
-        thread.synced.extend(syncs(&thread.out));
-        thread.worked.extend(thread.out.work.drain(..).map(Work::run));
-        thread.wake = thread.out.wake_at.expect("there is always a next heartbeat").0.0;
-        thread.closes.extend(thread.out.closes.iter().map(|client| client.0));
-        thread.settings.append(&mut thread.out.settings);
-        let replies = &mut thread.replies;
-        thread.out.replies.drain(|client, bytes| replies.push((client, bytes.clone())));
+        let played = thread.host.turn(now(self.now), self.now, play);
+        let out = &mut thread.host.out;
+        thread.worked.extend(out.work.drain(..).map(Work::run));
+        thread.settings.append(&mut out.settings);
         let mut handoffs = Vec::new();
-        thread.out.handoffs.drain(|to, bytes| handoffs.push((to, bytes.clone())));
+        out.handoffs.drain(|to, bytes| handoffs.push((to, bytes.clone())));
         for (to, bytes) in handoffs {
             self.threads[to as usize].handoffs.push((EngineId(at as u8), bytes));
         }
-        for (to, done) in std::mem::take(&mut self.threads[at].out.passed) {
+        for (to, done) in std::mem::take(&mut self.threads[at].host.out.passed) {
             self.threads[usize::from(to.0)].worked.push(done);
         }
         played
@@ -112,10 +77,10 @@ impl Node {
             for at in 0..2 {
                 let thread = &mut self.threads[at];
                 let handoffs = std::mem::take(&mut thread.handoffs);
-                let synced = std::mem::take(&mut thread.synced);
+                let synced = thread.host.take_synced(self.now);
                 let worked = std::mem::take(&mut thread.worked);
                 let none = handoffs.is_empty() && synced.is_empty() && worked.is_empty();
-                if none && thread.wake > self.now {
+                if none && thread.host.wake > self.now {
                     continue;
                 }
                 idle = false;
@@ -132,39 +97,24 @@ impl Node {
                 });
             }
             if idle {
-                let next = self.threads.iter().map(|thread| thread.wake).min().unwrap_or(until);
+                let next =
+                    self.threads.iter().map(|thread| thread.host.wake).min().unwrap_or(until);
                 self.now = next.max(self.now + 1).min(until);
             }
         }
     }
 
     fn request(&mut self, at: usize, client: u32, line: &str) -> Admission {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let mut buffer = ArgsBuffer::default();
-        let mut bytes = Vec::new();
-        let args = buffer.compose(&mut bytes, &words);
-        self.turn(at, |turn| turn.request(ClientId(client), &args))
+        let words: Vec<&str> = line.split(' ').collect();
+        self.turn(at, |turn| offer(turn, ClientId(client), &words))
     }
 
     /// Sends a command as client 0 of an engine. Returns the answer.
     fn ask(&mut self, at: usize, line: &str) -> String {
         assert_eq!(self.request(at, 0, line), Admission::Taken, "{line}");
         self.run(50);
-        let all: Vec<u8> =
-            self.threads[at].replies.drain(..).flat_map(|(_, bytes)| bytes).collect();
-        String::from_utf8(all).expect("these answers are text")
+        self.threads[at].host.take_text()
     }
-}
-
-fn syncs(out: &Outputs) -> impl Iterator<Item = SyncToken> {
-    out.disk.ops.iter().filter_map(|op| match op {
-        DiskOp::Sync { token, .. } | DiskOp::Report { token } => Some(*token),
-        DiskOp::Write { .. } | DiskOp::Remove { .. } => None,
-    })
-}
-
-fn now(mono: u64) -> Now {
-    Now { mono: Instant(mono), wall: WallTime(1_700_000_000_000 + mono / MS) }
 }
 
 fn figure<'a>(info: &'a str, name: &str) -> &'a str {
@@ -237,7 +187,7 @@ fn the_time_of_a_command_is_that_of_its_turn() {
         node.turn(0, |turn| turn.measured(&Measured { busy: Span(busy), ..Measured::default() }));
     }
     node.run(50);
-    node.threads[0].replies.clear();
+    node.threads[0].host.replies.clear();
     let info = node.ask(0, "INFO commandstats");
     let ping = figure(&info, "cmdstat_ping");
     assert!(ping.starts_with("calls=1,usec=3,usec_per_call=3.00,"), "{info}");
@@ -335,7 +285,11 @@ fn settings_and_connections_are_shared_by_all_engines() {
     assert!(ids.is_sorted(), "{list}");
     let other = ids.iter().find(|id| *id % 2 == 0).expect("engine 0 has two clients");
     assert_eq!(node.ask(1, &format!("CLIENT KILL ID {other}")), ":1\r\n");
-    assert_eq!(node.threads[0].closes, [0], "the client of the other engine is disconnected");
+    assert_eq!(
+        node.threads[0].host.closed,
+        [ClientId(0)],
+        "the client of the other engine is disconnected"
+    );
     assert_eq!(node.ask(1, "CLIENT KILL 1.2.3.4:5"), "-ERR No such client\r\n");
 }
 
@@ -360,7 +314,7 @@ fn client_pause_delays_writes_on_all_engines() {
     for at in 0..2 {
         assert_eq!(node.request(at, 1, "SET k w"), Admission::Busy, "engine {at}");
         assert_eq!(node.ask(at, "GET k"), "$1\r\nv\r\n", "reads continue");
-        let pause_over = node.threads[at].wake <= node.now + 500 * MS;
+        let pause_over = node.threads[at].host.wake <= node.now + 500 * MS;
         assert!(pause_over, "a turn is scheduled for the end of the pause");
     }
     node.run(500);
@@ -392,10 +346,10 @@ fn a_subscriber_that_loses_its_right_is_closed() {
     assert_eq!(node.ask(0, "SUBSCRIBE news other"), refused);
     assert!(node.ask(0, "SUBSCRIBE news").ends_with(":1\r\n"));
     assert_eq!(node.ask(1, "ACL SETUSER ann ~*"), "+OK\r\n");
-    assert!(node.threads[0].closes.is_empty(), "the right to the channel is still there");
+    assert!(node.threads[0].host.closed.is_empty(), "the right to the channel is still there");
     assert_eq!(node.ask(1, "ACL SETUSER ann resetchannels"), "+OK\r\n");
     node.run(2_000);
-    assert_eq!(node.threads[0].closes, [0]);
+    assert_eq!(node.threads[0].host.closed, [ClientId(0)]);
 }
 
 #[test]
@@ -410,7 +364,7 @@ fn a_message_reaches_subscribers_on_all_engines() {
         node.run(50);
         let mut got: Vec<(usize, u32, String)> = Vec::new();
         for (engine, thread) in node.threads.iter_mut().enumerate() {
-            let replies = thread.replies.drain(..);
+            let replies = thread.host.replies.drain(..);
             got.extend(
                 replies.map(|(client, bytes)| {
                     (engine, client, String::from_utf8(bytes).expect("text"))
@@ -429,7 +383,7 @@ fn a_message_reaches_subscribers_on_all_engines() {
     for at in 0..2 {
         assert_eq!(node.request(at, 1, "INFO"), Admission::Taken);
         node.run(50);
-        let (client, info) = node.threads[at].replies.pop().expect("an answer");
+        let (client, info) = node.threads[at].host.replies.pop().expect("an answer");
         let info = String::from_utf8(info).expect("text");
         assert_eq!((client, figure(&info, "pubsub_clients")), (1, "2"));
         let found = ["pubsub_channels", "pubsub_patterns"].map(|name| figure(&info, name));
@@ -438,5 +392,5 @@ fn a_message_reaches_subscribers_on_all_engines() {
     node.turn(0, |turn| turn.client_gone(ClientId(0)));
     assert_eq!(node.request(1, 1, "PUBSUB CHANNELS"), Admission::Taken);
     node.run(50);
-    assert_eq!(node.threads[1].replies, [(1, b"*0\r\n".to_vec())]);
+    assert_eq!(node.threads[1].host.replies, [(1, b"*0\r\n".to_vec())]);
 }

@@ -8,7 +8,7 @@ use super::{MS, Node, figure};
 /// Takes what a client has got.
 fn heard(node: &mut Node, at: usize, client: u32) -> String {
     node.run(50);
-    let own = node.threads[at].replies.extract_if(.., |(to, _)| *to == client);
+    let own = node.threads[at].host.replies.extract_if(.., |(to, _)| *to == client);
     String::from_utf8(own.flat_map(|(_, bytes)| bytes).collect()).expect("it is text")
 }
 
@@ -68,7 +68,7 @@ fn a_monitor_sees_the_commands_of_all_engines_until_it_resets() {
     let mut node = Node::new();
     assert_eq!(node.request(1, 1, "MONITOR"), Admission::Taken);
     assert_eq!(heard(&mut node, 1, 1), "+OK\r\n");
-    assert_eq!(node.threads[1].engine.standing(ClientId(1)), Standing::Subscriber);
+    assert_eq!(node.threads[1].host.engine.standing(ClientId(1)), Standing::Subscriber);
     for (at, line) in [(0, "SET a 1"), (1, "AUTH ann sesame"), (0, "CONFIG GET port"), (1, "NONE")]
     {
         assert_eq!(node.request(at, 0, line), Admission::Taken);

@@ -1,35 +1,25 @@
 //! A simulated cluster. Links can be cut or delayed, and disks replaced.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
-use driftless_core::outputs::{DiskOp, FileId};
-use driftless_core::placement::{Placement, Site};
-use driftless_core::resp::ArgsBuffer;
-use driftless_core::rng::Seed;
+use driftless_core::placement::Placement;
 use driftless_core::{
-    Admission, ClientId, ClusterId, Engine, Event, Instant, NodeId, Now, Outputs, PartitionId,
-    Recovery, ReplicaView, Role, SyncToken, Term, Turn, WallTime,
+    Admission, ClientId, ClusterId, Event, NodeId, PartitionId, ReplicaView, Role, Term, Turn,
 };
 
-pub(crate) const MS: u64 = 1_000_000;
+use crate::host::{self, Host, now, offer};
+pub(crate) use crate::host::{Files, MS};
+
 /// The tested partition. The first one is never idle, because nodes read the users from it.
 const PARTITION: PartitionId = PartitionId(2);
 /// How long a sync takes.
 const SYNC: u64 = 2 * MS;
 
-pub(crate) type Files = BTreeMap<FileId, Vec<u8>>;
-
 pub(crate) struct Node {
-    pub(crate) engine: Engine,
-    out: Outputs,
-    pub(crate) files: Files,
+    pub(crate) host: Host,
     inbox: Vec<(usize, Vec<u8>)>,
-    /// The syncs in flight, and when they complete.
-    synced: VecDeque<(u64, SyncToken)>,
-    replies: Vec<u8>,
-    wake: u64,
     down: bool,
 }
 
@@ -50,9 +40,7 @@ pub(crate) struct Net {
 impl Net {
     /// Starts `count` new nodes with two partitions.
     pub(crate) fn new(count: usize) -> Self {
-        let ids = (1..=count as u32).map(NodeId);
-        let sites: Vec<Site> = ids.map(|node| Site { node, weight: 100, zone: 0 }).collect();
-        let placement = Arc::new(Placement::first(&sites, 2, count));
+        let placement = Arc::new(host::placement(count, 2, count));
         let nodes = (0..count).map(|at| Node::start(at, Files::new(), &placement, 1)).collect();
         let mut net = Self {
             now: MS,
@@ -113,17 +101,17 @@ impl Net {
 
     /// Restarts a node with its own files.
     pub(crate) fn restart(&mut self, at: usize) {
-        let files = std::mem::take(&mut self.nodes[at].files);
+        let files = std::mem::take(&mut self.nodes[at].host.files);
         self.start(at, files);
     }
 
     pub(crate) fn view(&self, at: usize) -> ReplicaView<'_> {
-        self.nodes[at].engine.view(PARTITION).expect("each node holds the partition")
+        self.nodes[at].host.engine.view(PARTITION).expect("each node holds the partition")
     }
 
     /// Whether a replica of the node is damaged.
     pub(crate) fn is_damaged(&self, at: usize) -> bool {
-        let engine = &self.nodes[at].engine;
+        let engine = &self.nodes[at].host.engine;
         engine.partitions().any(|partition| engine.view(partition).is_some_and(|view| view.damaged))
     }
 
@@ -144,25 +132,16 @@ impl Net {
 
     pub(crate) fn turn(&mut self, at: usize, play: impl FnOnce(&mut Turn<'_>)) {
         self.now += 1;
-        let node = &mut self.nodes[at];
-        node.out.clear();
-        let mut turn = node.engine.turn(now(self.now), &mut node.out);
-        play(&mut turn);
-        turn.finish();
-        node.engine.check();
-        node.write(self.now + SYNC);
-        node.wake = node.out.wake_at.expect("there is always a next heartbeat").0.0;
-        for event in &node.out.events {
-            if let Event::Leading { partition, term } = *event {
+        let host = &mut self.nodes[at].host;
+        host.turn(now(self.now), self.now + SYNC, play);
+        for event in host.events.drain(..) {
+            if let Event::Leading { partition, term } = event {
                 let other = self.terms.insert((partition, term), at);
                 assert_eq!(other, None, "a second leader, node {at}, in {term:?} of {partition:?}");
             }
         }
-        let replies = &mut node.replies;
-        node.out.replies.drain(|_, bytes| replies.extend_from_slice(bytes));
-        let mut sends = Vec::new();
-        node.out.sends.drain(|to, bytes| sends.push((to as usize - 1, bytes.clone())));
-        for (to, bytes) in sends {
+        for (to, bytes) in host.take_sends() {
+            let to = to.0 as usize - 1;
             if self.held.contains(&(at, to)) {
                 self.late.push((at, to, bytes));
             } else if !self.cut.contains(&(at, to)) && !self.nodes[to].down {
@@ -188,7 +167,7 @@ impl Net {
             }
             if idle {
                 let up = self.nodes.iter().filter(|node| !node.down);
-                let next = up.map(Node::next).min().unwrap_or(until);
+                let next = up.map(|node| node.host.next_turn()).min().unwrap_or(until);
                 self.now = next.max(self.now + 1).min(until);
             }
         }
@@ -198,14 +177,13 @@ impl Net {
     /// Takes a turn of a node if it has something to do. Returns whether it did.
     fn go_on(&mut self, at: usize) -> bool {
         let node = &mut self.nodes[at];
-        if node.down || (node.inbox.is_empty() && node.next() > self.now) {
+        if node.down || (node.inbox.is_empty() && node.host.next_turn() > self.now) {
             return false;
         }
         let inbox = std::mem::take(&mut node.inbox);
-        let returned = node.synced.partition_point(|(when, _)| *when <= self.now);
-        let synced: Vec<_> = node.synced.drain(..returned).collect();
+        let synced = node.host.take_synced(self.now);
         self.turn(at, |turn| {
-            for (_, token) in synced {
+            for token in synced {
                 turn.disk_synced(token);
             }
             for (from, bytes) in &inbox {
@@ -217,14 +195,10 @@ impl Net {
 
     /// Sends a command to a node. Returns the answer, if it comes within two seconds.
     pub(crate) fn ask(&mut self, at: usize, words: &[&str]) -> String {
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        let mut buffer = ArgsBuffer::default();
-        let mut bytes = Vec::new();
-        let args = buffer.compose(&mut bytes, &words);
-        self.nodes[at].replies.clear();
-        self.turn(at, |turn| assert_eq!(turn.request(ClientId(0), &args), Admission::Taken));
-        self.run_until(2_000 * MS, |net| !net.nodes[at].replies.is_empty());
-        String::from_utf8(self.nodes[at].replies.clone()).expect("these answers are text")
+        self.nodes[at].host.replies.clear();
+        self.turn(at, |turn| assert_eq!(offer(turn, ClientId(0), words), Admission::Taken));
+        self.run_until(2_000 * MS, |net| !net.nodes[at].host.replies.is_empty());
+        self.nodes[at].host.take_text()
     }
 }
 
@@ -232,57 +206,8 @@ impl Node {
     fn start(at: usize, files: Files, placement: &Arc<Placement>, mono: u64) -> Self {
         let id = at as u32 + 1;
         let config = EngineConfig::new(ClusterId(7), NodeId(id));
-        let listing: Vec<_> =
-            files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
-        let seed = Seed::from_number(u64::from(id) + mono);
-        let mut recovery = Recovery::new(config, placement, seed, &listing);
-        while let Some(file) = recovery.wants() {
-            recovery
-                .feed(files.get(&file).map(Vec::as_slice))
-                .expect("the files belong to the node");
-        }
-        let mut out = Outputs::default();
-        let engine = recovery.finish(now(mono), &mut out).expect("the files are intact");
-        let mut node = Self {
-            engine,
-            out,
-            files,
-            inbox: Vec::new(),
-            synced: VecDeque::new(),
-            replies: Vec::new(),
-            wake: 0,
-            down: false,
-        };
-        node.write(mono + SYNC);
-        node
+        let recovery = host::recovery(config, placement, u64::from(id) + mono, &files);
+        let host = Host::start(recovery, files, now(mono), mono + SYNC);
+        Self { host: host.expect("the files are intact"), inbox: Vec::new(), down: false }
     }
-
-    /// The time of its next turn.
-    fn next(&self) -> u64 {
-        self.synced.front().map_or(self.wake, |(when, _)| self.wake.min(*when))
-    }
-
-    /// Carries out the disk operations of the last turn. Syncs complete at `when`.
-    fn write(&mut self, when: u64) {
-        let disk = &self.out.disk;
-        for op in &disk.ops {
-            match op {
-                DiskOp::Write { file, offset, bytes } => {
-                    let bytes = &disk.bytes[bytes.start as usize..bytes.end as usize];
-                    let content = self.files.entry(*file).or_default();
-                    let end = *offset as usize + bytes.len();
-                    content.resize(content.len().max(end), 0);
-                    content[*offset as usize..end].copy_from_slice(bytes);
-                }
-                DiskOp::Sync { token, .. } | DiskOp::Report { token } => {
-                    self.synced.push_back((when, *token));
-                }
-                DiskOp::Remove { file } => drop(self.files.remove(file)),
-            }
-        }
-    }
-}
-
-fn now(mono: u64) -> Now {
-    Now { mono: Instant(mono), wall: WallTime(1_700_000_000_000 + mono / MS) }
 }

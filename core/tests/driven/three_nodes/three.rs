@@ -1,38 +1,26 @@
 //! Three connected nodes. All outputs are carried out at once, and disks never fail.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use driftless_core::budget::Budget;
 use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::engine::describe_frames;
-use driftless_core::outputs::{DiskOp, FileId};
-use driftless_core::placement::{KeyspaceSet, Placement, Site};
-use driftless_core::resp::ArgsBuffer;
+use driftless_core::placement::{KeyspaceSet, Placement};
 use driftless_core::ring::{Level, Member, Ring, Settings};
-use driftless_core::rng::Seed;
-use driftless_core::{
-    Admission, ClientId, ClusterId, Engine, Event, Instant, NodeId, Now, Outputs, Recovery,
-    SyncToken, Turn, WallTime, Work,
-};
+use driftless_core::{Admission, ClientId, ClusterId, NodeId, Now, Turn, WallTime, Work};
 
-pub(crate) const MS: u64 = 1_000_000;
-
-pub(crate) type Files = BTreeMap<FileId, Vec<u8>>;
+use crate::host::{self, Host, offer};
+pub(crate) use crate::host::{Files, MS};
 
 pub(crate) struct Node {
-    pub(crate) engine: Engine,
-    out: Outputs,
-    files: Files,
+    host: Host,
     inbox: Vec<(NodeId, Vec<u8>)>,
     /// The bytes on their way here, and when they arrive.
     arriving: VecDeque<(u64, NodeId, Vec<u8>)>,
-    /// The syncs in flight, and when they complete.
-    synced: VecDeque<(u64, SyncToken)>,
     /// Long commands, and when they have run.
     work: VecDeque<(u64, Work)>,
-    replies: Vec<(u32, Vec<u8>)>,
-    wake: u64,
     pub(crate) down: bool,
     /// Messages of this kind never reach it.
     pub(crate) misses: Option<&'static str>,
@@ -40,18 +28,12 @@ pub(crate) struct Node {
     pub(crate) turns: u64,
     /// The bytes sent to other nodes.
     pub(crate) sent: Vec<(NodeId, Vec<u8>)>,
-    /// The clients that it has closed.
-    pub(crate) closed: Vec<ClientId>,
-    /// The events so far.
-    pub(crate) events: Vec<Event>,
     /// The commands of its client that are not accepted yet.
     pub(crate) pipeline: VecDeque<Vec<String>>,
     /// Whether to take a turn at once for the pipeline.
     eager: bool,
     /// The most bytes of answers in one turn.
     pub(crate) most_replied: usize,
-    /// The most bytes of snapshots that one turn wrote to its disk.
-    pub(crate) most_snapshots: usize,
     /// The reported number of unsent bytes for each other node.
     pub(crate) unsent: usize,
     /// How many milliseconds its wall clock is ahead.
@@ -133,26 +115,22 @@ impl Three {
         factor: usize,
         ring: impl FnOnce(&Placement) -> Ring,
     ) -> Self {
-        let sites: Vec<Site> =
-            (1..=count as u32).map(|id| Site { node: NodeId(id), weight: 100, zone: 0 }).collect();
-        let placement = Placement::first(&sites, partitions, factor).with_whole(KeyspaceSet(!1));
+        let placement = host::placement(count, partitions, factor).with_whole(KeyspaceSet(!1));
         let placement = Arc::new(placement);
         let ring = ring(&placement);
-        let budget = Budget::default();
-        let start =
-            |at| Node::start(at, BTreeMap::new(), (&placement, &ring), (&limits, budget), (1, 0));
-        let nodes = (0..count).map(start).collect();
         let mut three = Self {
-            now: MS,
-            nodes,
+            now: 1,
+            nodes: Vec::new(),
             placement,
             sync_takes: 0,
             latency: 0,
             work_takes: 0,
-            budget,
+            budget: Budget::default(),
             limits,
             ring,
         };
+        three.nodes = (0..count).map(|at| three.recover(at, Files::new(), 0)).collect();
+        three.now = MS;
         for at in 0..count {
             three.turn(at, |turn| turn.client_opened(ClientId(0)));
         }
@@ -168,13 +146,7 @@ impl Three {
     pub(crate) fn start(&mut self, at: usize) {
         let files = std::mem::take(&mut self.nodes[at].files);
         let wall_ahead = self.nodes[at].wall_ahead;
-        self.nodes[at] = Node::start(
-            at,
-            files,
-            (&self.placement, &self.ring),
-            (&self.limits, self.budget),
-            (self.now, wall_ahead),
-        );
+        self.nodes[at] = self.recover(at, files, wall_ahead);
         self.turn(at, |turn| turn.client_opened(ClientId(0)));
     }
 
@@ -186,17 +158,11 @@ impl Three {
 
     /// Restarts a node from files that its engine writes into an empty folder.
     pub(crate) fn start_from_memory(&mut self, at: usize) {
-        let ring = (&self.placement, &self.ring);
-        let limits = (&self.limits, self.budget);
-        let empty = Node::start(at, Files::new(), ring, limits, (self.now, 0));
+        let empty = self.recover(at, Files::new(), 0);
         let old = std::mem::replace(&mut self.nodes[at], empty);
         let mut files = Files::new();
-        let written = old.engine.rewrite_files(&mut |batch| {
-            for (op, bytes) in batch.steps() {
-                if let DiskOp::Write { file, offset, .. } = op {
-                    put(files.entry(*file).or_default(), *offset, bytes);
-                }
-            }
+        let written = old.host.engine.rewrite_files(&mut |batch| {
+            host::write(&mut files, batch);
             Ok::<_, ()>(())
         });
         written.expect("this disk never fails");
@@ -216,36 +182,24 @@ impl Three {
     pub(crate) fn turn(&mut self, at: usize, play: impl FnOnce(&mut Turn<'_>)) {
         self.now += 1;
         let node = &mut self.nodes[at];
-        node.out.clear();
-        let mut turn = node.engine.turn(now(self.now, node.wall_ahead), &mut node.out);
-        play(&mut turn);
-        while let Some(words) = node.pipeline.front() {
-            let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
-            let mut buffer = ArgsBuffer::default();
-            let mut bytes = Vec::new();
-            if turn.request(ClientId(0), &buffer.compose(&mut bytes, &words)) == Admission::Busy {
-                break;
-            }
-            node.pipeline.pop_front();
-        }
-        turn.finish();
-        node.engine.check();
-        node.turns += 1;
-        node.closed.append(&mut node.out.closes);
-        node.events.append(&mut node.out.events);
-        node.write(self.now + self.sync_takes);
-        let worked_at = self.now + self.work_takes;
-        node.work.extend(node.out.work.drain(..).map(|work| (worked_at, work)));
-        node.wake = node.out.wake_at.expect("there is always a next heartbeat").0.0;
-        let mut sends = Vec::new();
-        node.out.sends.drain(|to, bytes| sends.push((NodeId(to), bytes.clone())));
         let before = node.replies.len();
-        let replies = &mut node.replies;
-        node.out.replies.drain(|client, bytes| replies.push((client, bytes.clone())));
+        node.host.turn(now(self.now, node.wall_ahead), self.now + self.sync_takes, |turn| {
+            play(turn);
+            while let Some(words) = node.pipeline.front() {
+                if offer(turn, ClientId(0), words) == Admission::Busy {
+                    break;
+                }
+                node.pipeline.pop_front();
+            }
+        });
+        node.turns += 1;
+        let worked_at = self.now + self.work_takes;
+        node.work.extend(node.host.out.work.drain(..).map(|work| (worked_at, work)));
+        let replies = &node.host.replies;
         node.eager = replies.len() > before && !node.pipeline.is_empty();
         let replied = replies[before..].iter().map(|(_, bytes)| bytes.len()).sum();
         node.most_replied = node.most_replied.max(replied);
-        for (to, bytes) in sends {
+        for (to, bytes) in node.take_sends() {
             self.nodes[at].sent.push((to, bytes.clone()));
             let to = &mut self.nodes[to.0 as usize - 1];
             if !to.down {
@@ -273,8 +227,7 @@ impl Three {
                     let is = |frame: &String| frame.starts_with(kind);
                     inbox.retain(|(_, bytes)| !describe_frames(bytes).iter().any(is));
                 }
-                let returned = node.synced.partition_point(|(when, _)| *when <= self.now);
-                let synced: Vec<_> = node.synced.drain(..returned).collect();
+                let synced = node.take_synced(self.now);
                 let worked = node.work.partition_point(|(when, _)| *when <= self.now);
                 let work: Vec<_> = node.work.drain(..worked).collect();
                 let due = node.wake <= self.now || node.eager || worked > 0;
@@ -284,7 +237,7 @@ impl Three {
                 idle = false;
                 let unsent = node.unsent;
                 self.turn(at, |turn| {
-                    for (_, token) in synced {
+                    for token in synced {
                         turn.disk_synced(token);
                     }
                     for (_, work) in work {
@@ -323,13 +276,7 @@ impl Three {
 
     /// Sends a command of another client than the usual one.
     pub(crate) fn request(&mut self, at: usize, client: ClientId, words: &[&str]) {
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        self.turn(at, |turn| {
-            let mut buffer = ArgsBuffer::default();
-            let mut bytes = Vec::new();
-            let admission = turn.request(client, &buffer.compose(&mut bytes, &words));
-            assert_eq!(admission, Admission::Taken);
-        });
+        self.turn(at, |turn| assert_eq!(offer(turn, client, words), Admission::Taken));
     }
 
     /// The answers to one client of a node.
@@ -340,12 +287,11 @@ impl Three {
     }
 
     pub(crate) fn answer_bytes(&mut self, at: usize) -> Vec<u8> {
-        let all: Vec<_> = self.nodes[at].replies.drain(..).map(|(_, bytes)| bytes).collect();
-        all.concat()
+        self.nodes[at].take_replies()
     }
 
     pub(crate) fn answers(&mut self, at: usize) -> String {
-        String::from_utf8(self.answer_bytes(at)).expect("these answers are text")
+        self.nodes[at].take_text()
     }
 
     pub(crate) fn ask(&mut self, at: usize, words: &[&str]) -> String {
@@ -353,96 +299,61 @@ impl Three {
         self.run(2_000 * MS);
         self.answers(at)
     }
-}
 
-impl Node {
-    fn start(
-        at: usize,
-        files: Files,
-        (placement, ring): (&Arc<Placement>, &Ring),
-        (limits, budget): (&Limits, Budget),
-        (mono, wall_ahead): (u64, i64),
-    ) -> Self {
-        let id = at as u32 + 1;
-        let mut config = EngineConfig::new(ClusterId(7), NodeId(id));
-        config.limits = limits.clone();
-        let seed = Seed::from_number(u64::from(id));
-        let listing: Vec<_> =
-            files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
-        let mut recovery = Recovery::new(config, placement, seed, &listing)
-            .with_ring(ring.clone(), Member::new(NodeId(id)))
-            .with_budget(budget);
-        while let Some(file) = recovery.wants() {
-            recovery.feed(files[&file].as_slice()).expect("the files belong to the node");
-        }
-        let mut out = Outputs::default();
-        let now = now(mono, wall_ahead);
-        let engine = recovery.finish(now, &mut out).expect("the files are intact");
-        let mut node = Self {
-            engine,
-            out,
-            files,
+    /// Starts a node from some files.
+    fn recover(&self, at: usize, files: Files, wall_ahead: i64) -> Node {
+        let id = NodeId(at as u32 + 1);
+        let mut config = EngineConfig::new(ClusterId(7), id);
+        config.limits = self.limits.clone();
+        let recovery = host::recovery(config, &self.placement, id.0.into(), &files)
+            .with_ring(self.ring.clone(), Member::new(id))
+            .with_budget(self.budget);
+        let host = Host::start(recovery, files, now(self.now, wall_ahead), self.now);
+        let mut host = host.expect("the files are intact");
+        // Tests look at the events of turns.
+        host.events.clear();
+        Node {
+            host,
             inbox: Vec::new(),
             arriving: VecDeque::new(),
-            synced: VecDeque::new(),
             work: VecDeque::new(),
-            replies: Vec::new(),
-            wake: 0,
             down: false,
             misses: None,
             turns: 0,
             sent: Vec::new(),
-            closed: Vec::new(),
-            events: Vec::new(),
             pipeline: VecDeque::new(),
             eager: false,
             most_replied: 0,
-            most_snapshots: 0,
             unsent: 0,
             wall_ahead,
-        };
-        node.write(mono);
-        node
-    }
-
-    /// The time of its next turn.
-    fn next(&self) -> u64 {
-        let synced = self.synced.front().map(|(when, _)| *when);
-        let worked = self.work.front().map(|(when, _)| *when);
-        let arrived = self.arriving.front().map(|(when, ..)| *when);
-        synced.into_iter().chain(worked).chain(arrived).fold(self.wake, u64::min)
-    }
-
-    /// Carries out the disk operations of the last turn. Syncs complete at `when`.
-    fn write(&mut self, when: u64) {
-        let disk = &self.out.disk;
-        let mut snapshots = 0;
-        for op in &disk.ops {
-            match op {
-                DiskOp::Write { file, offset, bytes } => {
-                    let bytes = &disk.bytes[bytes.start as usize..bytes.end as usize];
-                    if matches!(file, FileId::Snapshot { .. }) {
-                        snapshots += bytes.len();
-                    }
-                    put(self.files.entry(*file).or_default(), *offset, bytes);
-                }
-                DiskOp::Sync { token, .. } | DiskOp::Report { token } => {
-                    self.synced.push_back((when, *token));
-                }
-                DiskOp::Remove { file } => drop(self.files.remove(file)),
-            }
         }
-        self.most_snapshots = self.most_snapshots.max(snapshots);
     }
 }
 
-fn put(content: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
-    let end = offset as usize + bytes.len();
-    content.resize(content.len().max(end), 0);
-    content[offset as usize..end].copy_from_slice(bytes);
+impl Node {
+    /// The time of its next turn.
+    fn next(&self) -> u64 {
+        let worked = self.work.front().map(|(when, _)| *when);
+        let arrived = self.arriving.front().map(|(when, ..)| *when);
+        worked.into_iter().chain(arrived).fold(self.host.next_turn(), u64::min)
+    }
+}
+
+impl Deref for Node {
+    type Target = Host;
+
+    fn deref(&self) -> &Host {
+        &self.host
+    }
+}
+
+impl DerefMut for Node {
+    fn deref_mut(&mut self) -> &mut Host {
+        &mut self.host
+    }
 }
 
 fn now(mono: u64, wall_ahead: i64) -> Now {
-    let wall = (1_700_000_000_000 + mono / MS).strict_add_signed(wall_ahead);
-    Now { mono: Instant(mono), wall: WallTime(wall) }
+    let now = host::now(mono);
+    Now { wall: WallTime(now.wall.0.strict_add_signed(wall_ahead)), ..now }
 }

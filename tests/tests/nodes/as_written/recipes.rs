@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use driftless_tests::cargo::root;
@@ -11,6 +11,7 @@ use driftless_tests::cluster::{free_port, until};
 use driftless_tests::http::Kept;
 use driftless_tests::info::connect;
 use driftless_tests::launched::ports_in_a_row;
+use driftless_tests::running::Running;
 use serde_json::{Value, json};
 
 use crate::as_written::{Folder, assert_has, run, say};
@@ -21,7 +22,7 @@ pub(crate) struct Nodes {
     host: Ipv4Addr,
     ports: BTreeMap<u16, u16>,
     lines: Vec<String>,
-    processes: Vec<Child>,
+    processes: Vec<Running>,
     pub(crate) folder: Folder,
     variables: &'static [(&'static str, &'static str)],
 }
@@ -48,7 +49,7 @@ impl Nodes {
         nodes
     }
 
-    fn spawn(&mut self, at: usize) -> Child {
+    fn spawn(&mut self, at: usize) -> Running {
         let line = self.lines[at].clone();
         let words: Vec<_> = line.split(' ').map(|word| self.on_free_port(word)).collect();
         let mut command = self.folder.command(&words.join(" "));
@@ -58,7 +59,7 @@ impl Nodes {
             command.env("DRIFTLESS_HTTP_PORT", self.at(8_001 + at as u16).port().to_string());
         }
         let log = File::create(self.folder.0.join(format!("{at}.log"))).unwrap();
-        command.stdout(Stdio::null()).stderr(log).spawn().expect("the node starts")
+        Running::start(command.stdout(Stdio::null()).stderr(log))
     }
 
     fn on_free_port(&mut self, word: &str) -> String {
@@ -153,11 +154,8 @@ impl Nodes {
 
 impl Drop for Nodes {
     fn drop(&mut self) {
-        for process in &mut self.processes {
-            // It may have ended already.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        // The nodes end before their folder is removed.
+        self.processes.clear();
     }
 }
 

@@ -5,10 +5,11 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use driftless_tests::cluster::{Cluster, binary, free_port, until};
 use driftless_tests::http::request;
+use driftless_tests::running::Running;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::connections::client::Client;
@@ -16,7 +17,7 @@ use crate::ulimit;
 
 /// A lone node whose log goes where the test wants it.
 struct Node {
-    process: Child,
+    process: Running,
     directory: PathBuf,
     redis: SocketAddr,
     http: SocketAddr,
@@ -34,7 +35,7 @@ impl Node {
         }
         command.arg(format!("--gossip-port={}", free_port())).args(arguments);
         command.arg("--data-dir").arg(&directory).stdin(Stdio::null()).stdout(log()).stderr(log());
-        Self { process: command.spawn().expect("the node starts"), directory, redis, http }
+        Self { process: Running::start(&mut command), directory, redis, http }
     }
 
     fn lost_lines(&self) -> u64 {
@@ -43,15 +44,15 @@ impl Node {
 
     /// Sends SIGTERM, and returns the exit code.
     fn stop(&mut self) -> Option<i32> {
-        signal(self.process.id(), Signal::TERM);
-        until("the node stops", || self.process.try_wait().expect("a child can be asked")).code()
+        self.process.signal(Signal::TERM);
+        self.process.await_end().code()
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended already, and there is no way to report an error here.
-        let _ = (self.process.kill(), self.process.wait(), fs::remove_dir_all(&self.directory));
+        self.process.end();
+        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 

@@ -6,12 +6,13 @@ use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use driftless::proto::SetRequest;
 use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::{binary, free_port, until};
 use driftless_tests::http::{Kept, Response};
+use driftless_tests::running::Running;
 use futures_util::future::join_all;
 
 use crate::eventual::{await_equal_digests, grpc, run};
@@ -77,7 +78,7 @@ struct Store {
 }
 
 struct Node {
-    process: Option<Child>,
+    process: Option<Running>,
     redis: u16,
     gossip: u16,
     grpc: u16,
@@ -139,15 +140,13 @@ impl Store {
             }
         };
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-        let process = node.process.insert(command.spawn().expect("the node starts"));
+        let process = node.process.insert(Running::start(&mut command));
         let mut input = process.stdin.take().expect("it was asked to be piped");
         input.write_all(answers.as_bytes()).expect("the node listens");
     }
 
     fn end(&mut self, at: usize) {
-        let mut process = self.nodes[at].process.take().expect("only a running node is killed");
-        process.kill().expect("a child can be killed");
-        process.wait().expect("a killed child ends");
+        self.nodes[at].process.take().expect("only a running node is killed").end();
     }
 
     /// Kills a node, and waits until both others report it dead.
@@ -212,10 +211,8 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        for mut process in self.nodes.iter_mut().filter_map(|node| node.process.take()) {
-            // It may have ended already, and there is no way to report an error here.
-            let _ = process.kill();
-            let _ = process.wait();
+        for node in &mut self.nodes {
+            node.process = None;
         }
         if std::thread::panicking() {
             eprintln!("the cluster's files and logs are in {}", self.directory.display());

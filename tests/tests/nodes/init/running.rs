@@ -3,31 +3,22 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use driftless_tests::cluster::until;
 use driftless_tests::launched::ports_in_a_row;
+use driftless_tests::running::Running;
 
 use super::{Operator, assert_has, outcome};
 
 const HOSTS: [&str; 4] = ["127.95.0.1", "127.95.0.2", "127.95.0.3", "127.95.0.4"];
 
-/// Dropping it kills the node.
-struct Node(Child);
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 impl Operator {
-    fn start(&self, host: &str, certificate: &str, authorities: &str) -> Node {
+    fn start(&self, host: &str, certificate: &str, authorities: &str) -> Running {
         let log = File::options().create(true).append(true).open(self.0.join(host)).unwrap();
         let mut serve = self.serve(host, certificate, authorities);
         serve.args(["--backup-dir", "backups"]).stdout(log.try_clone().unwrap()).stderr(log);
-        Node(serve.spawn().expect("the node starts"))
+        Running::start(&mut serve)
     }
 
     /// The reply to a command, which may be an error.
@@ -43,7 +34,7 @@ impl Operator {
     }
 }
 
-fn found(name: &str, flags: &str) -> (Operator, Vec<Node>) {
+fn found(name: &str, flags: &str) -> (Operator, Vec<Running>) {
     let operator = Operator::new(name);
     let hosts = HOSTS[..3].join(" ");
     operator.run(&format!("init {hosts} --first-port {} {flags}", ports_in_a_row(1)));
@@ -174,7 +165,7 @@ fn a_node_takes_the_previous_token_and_answers_a_check_of_its_port() {
     let gossip = format!("{}:{}", HOSTS[0], variables["GOSSIP_PORT"]);
     let mut serve = operator.serve(HOSTS[0], "node.pem", "ca.pem");
     serve.env("DRIFTLESS_TLS_DOORS", "false").env("DRIFTLESS_FOUNDING", "auto");
-    let _node = Node(serve.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let _node = Running::start(serve.stdout(Stdio::null()).stderr(Stdio::null()));
     let status_for = |token: &str| {
         let port = variables["DRIFTLESS_HTTP_PORT"].parse().unwrap();
         let mut stream = TcpStream::connect((HOSTS[0], port)).ok()?;

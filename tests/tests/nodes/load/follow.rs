@@ -4,12 +4,13 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
 use driftless_tests::cluster::{PATIENCE, binary, until};
+use driftless_tests::running::Running;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -95,7 +96,7 @@ pub(super) fn snapshot(name: &str) -> Vec<u8> {
 }
 
 /// A running tool, and the file with its output.
-pub(super) struct Tool(Child, PathBuf);
+pub(super) struct Tool(Running, PathBuf);
 
 impl Tool {
     pub(super) fn start(node: &Node, arguments: &[&str]) -> Self {
@@ -109,7 +110,7 @@ impl Tool {
         let mut tool = Command::new(binary());
         tool.args(arguments).args(["-p", port]);
         tool.stderr(output.try_clone().expect("it is open")).stdout(output);
-        Self(tool.spawn().expect("it starts"), path)
+        Self(Running::start(&mut tool), path)
     }
 
     /// Waits for a text.
@@ -126,16 +127,9 @@ impl Tool {
     }
 
     pub(super) fn ends(mut self, succeeds: bool, says: &str) {
-        let status = until("the tool ends", || self.0.try_wait().expect("a child can be asked"));
+        let status = self.0.await_end();
         let said = fs::read_to_string(&self.1).expect("it is text");
         assert!(status.success() == succeeds && said.contains(says), "{said}");
-    }
-}
-
-impl Drop for Tool {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

@@ -13,12 +13,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use driftless::answer::{Answer, put_command};
 use driftless_tests::cluster::{PATIENCE, binary, free_port, until};
-use rustix::process::{Pid, Signal, kill_process};
+use driftless_tests::running::Running;
+use rustix::process::Signal;
 
 const READY: &str = "Ready to accept connections";
 
@@ -27,7 +28,7 @@ pub(crate) struct Dir(PathBuf);
 
 /// A process with a port of its own. Dropping it kills it.
 pub(crate) struct Server {
-    process: Child,
+    process: Running,
     pub(crate) port: u16,
     output: PathBuf,
 }
@@ -99,7 +100,7 @@ impl Dir {
         let output = self.0.join(format!("output/{port}"));
         let file = File::create(&output).expect("a file can be written");
         command.current_dir(&self.0).stdout(file.try_clone().expect("it is open")).stderr(file);
-        Server { process: command.spawn().expect("the program starts"), port, output }
+        Server { process: Running::start(&mut command), port, output }
     }
 }
 
@@ -153,21 +154,14 @@ impl Server {
     /// Waits for its end, which must be a success.
     #[track_caller]
     fn ends(mut self) {
-        let status = until("it ends", || self.process.try_wait().expect("it is our child"));
+        let status = self.process.await_end();
         assert!(status.success(), "{}", self.output());
     }
 
     #[track_caller]
     fn stop(self) {
-        kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it is our child");
+        self.process.signal(Signal::TERM);
         self.ends();
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

@@ -5,15 +5,16 @@ use std::fs;
 use std::io::Read as _;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use driftless::net;
 use driftless_tests::cluster::{binary, free_port, until};
 use driftless_tests::http::get;
+use driftless_tests::running::Running;
 
 /// A process of `driftless serve` with an HTTP port.
 struct Node {
-    process: Child,
+    process: Running,
     http: u16,
 }
 
@@ -26,7 +27,7 @@ impl Node {
         serve.args(["serve", "--cluster-port", "0", "--lines-port", "0", "--data-dir"]).arg(data);
         serve.args(["--port", &free_port().to_string(), "--http-port", &http.to_string()]);
         serve.args(arguments).stdout(Stdio::null()).stderr(Stdio::null());
-        Self { process: serve.spawn().expect("the node starts"), http }
+        Self { process: Running::start(&mut serve), http }
     }
 
     fn wait_until_ready(&mut self, host: &str) {
@@ -36,13 +37,6 @@ impl Node {
             TcpStream::connect(address).ok()?;
             (get(address, "/health/ready").status == 200).then_some(())
         });
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
