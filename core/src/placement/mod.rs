@@ -2,15 +2,12 @@
 
 mod balance;
 mod change;
-mod colocation;
 mod leaders;
 mod mix;
 mod partitioning;
-mod prefix;
 mod quota;
 mod ring;
 mod share;
-mod slot;
 #[cfg(test)]
 mod tests;
 
@@ -21,11 +18,11 @@ use crate::ids::{NodeId, PartitionId};
 
 pub use change::next;
 pub(crate) use change::rehash;
-pub use colocation::Colocation;
+pub(crate) use driftless_keys::shared_prefix;
+pub use driftless_keys::{Colocation, SLOTS, slot_of, tag_of};
 pub use partitioning::{KeyspaceSet, Partitioning};
-pub(crate) use prefix::shared_prefix;
+pub(crate) use partitioning::{put_colocation, take_colocation};
 pub(crate) use ring::DEFAULT_VIRTUAL_NODES;
-pub use slot::{SLOTS, slot_of, tag_of};
 
 /// The largest weight of a site. It limits the size of the hash ring.
 pub const WEIGHT_MAX: u32 = 10_000;

@@ -1,8 +1,11 @@
 //! The partition of a key.
 
-use super::slot::crc16;
+use alloc::vec::Vec;
+
+use driftless_keys::partition_at;
+
 use super::{Colocation, SLOTS};
-use crate::bytes::{Malformed, Reader, put_u16, put_u32};
+use crate::bytes::{Malformed, Reader, put_short, put_u16, put_u32};
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 
 /// The division of all keys into partitions. Their ids are consecutive, and each has a contiguous
@@ -147,15 +150,13 @@ impl Partitioning {
     /// The partition of a key of the first keyspace.
     #[inline]
     pub fn partition_of(&self, name: &[u8]) -> PartitionId {
-        self.partition_of_slot(crc16(self.tag_of(name)) % SLOTS)
+        self.partition_of_slot(self.colocation.slot_of(name))
     }
 
     /// The partition of a slot.
     #[inline]
     pub fn partition_of_slot(&self, slot: u16) -> PartitionId {
-        debug_assert!(slot < SLOTS, "the slot exists");
-        // At most 16,383 * 16,384, which fits.
-        PartitionId(self.first + u32::from(slot) * self.partitions / u32::from(SLOTS))
+        PartitionId(self.first + partition_at(slot, self.partitions))
     }
 
     /// The first and last slot of a partition.
@@ -172,12 +173,12 @@ impl Partitioning {
 
     /// Writes `first u32 | partitions u32 | whole u16`. The first keyspace is never whole, so its
     /// bit says whether a list of prefixes follows.
-    pub(crate) fn put(&self, bytes: &mut alloc::vec::Vec<u8>) {
+    pub(crate) fn put(&self, bytes: &mut Vec<u8>) {
         put_u32(bytes, self.first);
         put_u32(bytes, self.partitions);
         put_u16(bytes, self.whole.0 | u16::from(!self.colocation.is_empty()));
         if !self.colocation.is_empty() {
-            self.colocation.put(bytes);
+            put_colocation(bytes, &self.colocation);
         }
     }
 
@@ -189,7 +190,16 @@ impl Partitioning {
         match partitions {
             _ if plain.whole == whole => Ok(plain),
             1 => Err(Malformed),
-            _ => Ok(plain.colocating(Colocation::take(reader)?)),
+            _ => Ok(plain.colocating(take_colocation(reader)?)),
         }
     }
+}
+
+pub(crate) fn put_colocation(bytes: &mut Vec<u8>, list: &Colocation) {
+    put_short(bytes, list.text());
+}
+
+/// Reads a list that is not empty.
+pub(crate) fn take_colocation(reader: &mut Reader<'_>) -> Result<Colocation, Malformed> {
+    Colocation::of_text(reader.short()?).ok_or(Malformed)
 }

@@ -2,8 +2,7 @@ use alloc::collections::BTreeMap;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::slot::crc16;
-use super::{KeyspaceSet, Placement, SLOTS, Site, slot_of};
+use super::{KeyspaceSet, Placement, SLOTS, Site};
 use crate::ids::{EngineId, Key, Keyspace, NodeId, PartitionId};
 
 /// Sites in the given zones. Their ids begin with 1.
@@ -45,48 +44,6 @@ fn check(sites: &[Site], partitions: u32, factor: usize) {
         );
         let fair = all / count / factor as u32..=all.div_ceil(count).div_ceil(factor as u32);
         assert!(fair.contains(&led), "{count} {partitions} {factor}: {led} led of {held}");
-    }
-}
-
-#[test]
-fn crc_matches_redis_cluster() {
-    assert_eq!(crc16(b"123456789"), 0x31C3);
-    assert_eq!(crc16(b""), 0);
-    let bitwise = |bytes: &[u8]| {
-        bytes.iter().fold(0_u16, |crc, &byte| {
-            (0..8).fold(crc ^ (u16::from(byte) << 8), |crc, _| {
-                if crc & 0x8000 == 0 { crc << 1 } else { (crc << 1) ^ 0x1021 }
-            })
-        })
-    };
-    let bytes: Vec<u8> = (0..100_u8).map(|at| at.wrapping_mul(37) ^ 0x5A).collect();
-    for length in 0..=bytes.len() {
-        assert_eq!(crc16(&bytes[..length]), bitwise(&bytes[..length]), "{length} bytes");
-    }
-}
-
-#[test]
-fn slots_match_redis_cluster() {
-    for (name, slot) in [("foo", 12_182), ("", 0), ("123456789", 0x31C3 % SLOTS)] {
-        assert_eq!(slot_of(name.as_bytes()), slot, "{name}");
-    }
-}
-
-#[test]
-fn the_hash_tag_decides_the_slot() {
-    let same = [
-        ("{user1000}.following", "{user1000}.followers"),
-        ("{user1000}.following", "user1000"),
-        ("a{b}c{d}", "b"),
-        ("foo{bar}{zap}", "bar"),
-        ("foo{{bar}}zap", "{bar"),
-    ];
-    for (one, other) in same {
-        assert_eq!(slot_of(one.as_bytes()), slot_of(other.as_bytes()), "{one} {other}");
-    }
-    // Without a hash tag, the whole key counts.
-    for whole in ["foo{}{bar}", "foo{bar", "}foo{"] {
-        assert_eq!(slot_of(whole.as_bytes()), crc16(whole.as_bytes()) % SLOTS, "{whole}");
     }
 }
 

@@ -29,7 +29,9 @@ use super::{
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
-use crate::placement::{Colocation, KeyspaceSet, Partitioning, SLOTS, WEIGHT_MAX};
+use crate::placement::{
+    Colocation, KeyspaceSet, Partitioning, SLOTS, WEIGHT_MAX, put_colocation, take_colocation,
+};
 
 /// About as many bytes as a row or a member takes.
 const USUAL_BYTES: usize = 24;
@@ -191,7 +193,7 @@ impl Ring {
     fn put_flags(&self, bytes: &mut Vec<u8>) {
         put_u8(bytes, self.flags());
         if self.flags() & PREFIXES_FOLLOW != 0 {
-            self.colocation.put(bytes);
+            put_colocation(bytes, &self.colocation);
         }
         if let Some(virtual_nodes) = self.virtual_nodes {
             virtual_nodes.put(bytes);
@@ -206,7 +208,7 @@ impl Ring {
             self.migration = Migration::ALL[usize::from(flags >> MIGRATION_SHIFT & 3)];
         }
         if flags & PREFIXES_FOLLOW != 0 {
-            self.colocation = Colocation::take(reader)?;
+            self.colocation = take_colocation(reader)?;
         } else if flags & COLOCATES_QUEUES != 0 {
             self.colocation = Colocation::QUEUES;
         }

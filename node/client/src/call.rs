@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use driftless_core::placement::Colocation;
+use driftless_keys::Colocation;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::codegen::http::HeaderValue;

@@ -5,9 +5,6 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftless_core::command::resolve;
-use driftless_core::command::spec::flag::READONLY;
-use driftless_core::resp::ArgsBuffer;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 use tonic::codegen::http::HeaderValue;
@@ -18,6 +15,7 @@ use crate::proto::{
     self, BatchRequest, CallRequest, DeleteRequest, DeleteResponse, ExpireRequest, GetRequest,
     GetResponse, KeyBound, KeyRangeRequest, SetRequest,
 };
+use crate::route::Route;
 use crate::{
     Batch, Builder, Entry, Error, Keys, Outcome, Put, ResumePoint, Status, Value, Watch, Watched,
 };
@@ -515,13 +513,9 @@ impl Client {
 
 /// What a command does, and its first key. A command that is unknown here may write.
 fn kind_and_key(command: &[Vec<u8>]) -> (RequestKind, Option<Vec<u8>>) {
-    let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-    let mut buffer = ArgsBuffer::default();
-    let mut bytes = Vec::new();
-    let args = buffer.compose(&mut bytes, &words);
-    let Ok(spec) = resolve(&args) else { return (RequestKind::Write, None) };
-    let kind = if spec.has(READONLY) { RequestKind::Read } else { RequestKind::Write };
-    (kind, spec.keys_in(&args).next().map(|(at, _)| command[at].clone()))
+    let route = Route::of(command);
+    let kind = if route.only_reads { RequestKind::Read } else { RequestKind::Write };
+    (kind, route.first_key.map(|at| command[at].clone()))
 }
 
 /// The less certain of two errors, which holds for all keys together.

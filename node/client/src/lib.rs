@@ -67,6 +67,7 @@ mod link;
 mod map;
 mod proto;
 mod resume;
+mod route;
 mod scan;
 mod types;
 mod watch;

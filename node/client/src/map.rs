@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::PartitionId;
-use driftless_core::placement::{Colocation, KeyspaceSet, Partitioning};
+use driftless_keys::{Colocation, partition_at};
 
 use crate::proto::StatusResponse;
 
@@ -14,8 +13,8 @@ pub(crate) struct Map {
     nodes: BTreeMap<u32, KnownNode>,
     /// The nodes of each partition, the leader first.
     partitions: BTreeMap<u32, Vec<u32>>,
-    /// Maps keys to partitions.
-    keys: Option<Partitioning>,
+    /// The prefixes whose keys share a partition.
+    colocation: Colocation,
 }
 
 #[derive(Clone, Debug)]
@@ -45,15 +44,12 @@ impl Map {
             }
             (partition.partition, order)
         });
-        let partitions: BTreeMap<_, _> = partitions.collect();
-        let first = PartitionId(partitions.first_key_value().map_or(0, |(first, _)| *first));
-        let keys = Partitioning::new(first, partitions.len() as u32, KeyspaceSet::default());
-        Self { nodes, partitions, keys }
+        Self { nodes, partitions: partitions.collect(), colocation: Colocation::NONE }
     }
 
     /// The same, for a cluster that colocates these prefixes.
     pub(crate) fn colocating(self, list: Colocation) -> Self {
-        Self { keys: self.keys.map(|keys| keys.colocating(list)), ..self }
+        Self { colocation: list, ..self }
     }
 
     /// Whether the addresses of all replicas are known.
@@ -63,7 +59,10 @@ impl Map {
 
     /// The partition of a key, if the number of partitions is known.
     pub(crate) fn partition_of(&self, key: &[u8]) -> Option<u32> {
-        self.keys.as_ref().map(|keys| keys.partition_of(key).0)
+        // The ids are consecutive, and begin above 0.
+        let first = self.partitions.keys().next().filter(|first| **first > 0)?;
+        let count = u16::try_from(self.partitions.len()).ok()?;
+        first.checked_add(partition_at(self.colocation.slot_of(key), count.into()))
     }
 
     /// All addresses, best first: the leader of the key's partition, its other replicas, and other

@@ -67,8 +67,8 @@ fn the_simulator_can_plant_bugs_and_has_no_runtime() {
 #[test]
 fn the_client_contains_neither_a_node_nor_a_server() {
     let tree = tree(&["-p", "driftless-client", "-e", "normal", "--prefix", "none"]);
-    assert!(tree.contains("driftless-core "), "it computes the slots of keys:\n{tree}");
-    for other in ["driftless v", "driftless-sim ", "axum ", "tower v"] {
+    assert!(tree.contains("driftless-keys "), "it computes the slots of keys:\n{tree}");
+    for other in ["driftless v", "driftless-core ", "driftless-sim ", "axum ", "tower v"] {
         let found = tree.lines().find(|line| line.starts_with(other));
         assert_eq!(found, None, "a client needs none");
     }

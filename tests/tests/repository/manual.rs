@@ -1,6 +1,8 @@
 //! The tables of commands, settings and metrics in `docs/` are those of the code. This writes them
 //! anew: `UPDATE_MANUAL=1 cargo test -p driftless-tests --test repository manual`.
 
+mod routes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;

@@ -248,11 +248,13 @@ fn the_layer_rule_can_fail() {
 type Ban = (&'static [&'static str], &'static str, &'static str, &'static [&'static str]);
 
 /// The crates without a standard library.
-const CORES: &[&str] = &["core/src", "core/json/src", "core/lua/src", "core/search/src"];
+const CORES: &[&str] =
+    &["core/src", "core/json/src", "core/keys/src", "core/lua/src", "core/search/src"];
 /// The crates that must be deterministic.
 const PURE: &[&str] = &[
     "core/src",
     "core/json/src",
+    "core/keys/src",
     "core/lua/src",
     "core/recording/src",
     "core/search/src",
@@ -389,6 +391,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "core/src/replica/blocking/idle.rs",
             "core/src/store/mod.rs",
             "core/src/store/stream/",
+            "node/client/src/route/",
             "node/src/app/reader/",
             "node/src/backup/script/stream.rs",
             "sim/src/check/answers/as_modelled/stored.rs",

@@ -8,11 +8,12 @@ use driftless_core::VERSION;
 use driftless_tests::cargo::{cargo, root};
 
 /// The published crates, and a file of each that lies elsewhere in the repository or is no code.
-const CRATES: [(&str, &str); 8] = [
+const CRATES: [(&str, &str); 9] = [
     ("driftless", "proto/driftless/v1/driftless.proto"),
     ("driftless-client", "proto/driftless/v1/driftless.proto"),
     ("driftless-core", "ARCHITECTURE.md"),
     ("driftless-json", "README.md"),
+    ("driftless-keys", "README.md"),
     ("driftless-lua", "README.md"),
     ("driftless-recording", "README.md"),
     ("driftless-search", "README.md"),

@@ -8,6 +8,15 @@ pub fn slot_of(name: &[u8]) -> u16 {
     crc16(tag_of(name)) % SLOTS
 }
 
+/// The place of a slot's partition among all partitions, from 0. Each has a contiguous range of
+/// slots.
+#[inline]
+pub fn partition_at(slot: u16, partitions: u32) -> u32 {
+    debug_assert!(slot < SLOTS, "the slot exists");
+    // At most 16,383 * 16,384, which fits.
+    u32::from(slot) * partitions / u32::from(SLOTS)
+}
+
 /// The hash tag: the bytes between the first `{` and the next `}`, or the whole key without such
 /// bytes.
 #[expect(clippy::needless_bitwise_bool, reason = "a loop that never stops early is faster")]
@@ -25,7 +34,7 @@ pub fn tag_of(name: &[u8]) -> &[u8] {
 }
 
 /// CRC-16/XMODEM: polynomial 0x1021, most significant bit first, initial value 0.
-pub(super) fn crc16(bytes: &[u8]) -> u16 {
+pub(crate) fn crc16(bytes: &[u8]) -> u16 {
     let mut crc = 0_u16;
     let mut chunks = bytes.chunks_exact(8);
     for chunk in &mut chunks {
@@ -78,4 +87,53 @@ const fn tables() -> [[u16; 256]; 8] {
         zeros += 1;
     }
     tables
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn crc_matches_redis_cluster() {
+        assert_eq!(crc16(b"123456789"), 0x31C3);
+        assert_eq!(crc16(b""), 0);
+        let bitwise = |bytes: &[u8]| {
+            bytes.iter().fold(0_u16, |crc, &byte| {
+                (0..8).fold(crc ^ (u16::from(byte) << 8), |crc, _| {
+                    if crc & 0x8000 == 0 { crc << 1 } else { (crc << 1) ^ 0x1021 }
+                })
+            })
+        };
+        let bytes: Vec<u8> = (0..100_u8).map(|at| at.wrapping_mul(37) ^ 0x5A).collect();
+        for length in 0..=bytes.len() {
+            assert_eq!(crc16(&bytes[..length]), bitwise(&bytes[..length]), "{length} bytes");
+        }
+    }
+
+    #[test]
+    fn slots_match_redis_cluster() {
+        for (name, slot) in [("foo", 12_182), ("", 0), ("123456789", 0x31C3 % SLOTS)] {
+            assert_eq!(slot_of(name.as_bytes()), slot, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_hash_tag_decides_the_slot() {
+        let same = [
+            ("{user1000}.following", "{user1000}.followers"),
+            ("{user1000}.following", "user1000"),
+            ("a{b}c{d}", "b"),
+            ("foo{bar}{zap}", "bar"),
+            ("foo{{bar}}zap", "{bar"),
+        ];
+        for (one, other) in same {
+            assert_eq!(slot_of(one.as_bytes()), slot_of(other.as_bytes()), "{one} {other}");
+        }
+        // Without a hash tag, the whole key counts.
+        for whole in ["foo{}{bar}", "foo{bar", "}foo{"] {
+            assert_eq!(slot_of(whole.as_bytes()), crc16(whole.as_bytes()) % SLOTS, "{whole}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! The prefix that some keys share, as advice on what to colocate.
 
-use super::tag_of;
+use crate::slot::tag_of;
 
 /// Bytes of the longest prefix. A list has room for a few of them.
 const MOST_BYTES: usize = 48;
@@ -8,9 +8,9 @@ const MOST_BYTES: usize = 48;
 const SEPARATORS: &[u8] = b":./";
 const WEAK_SEPARATORS: &[u8] = b"_-";
 
-/// The first part of the hash tags of all these keys, if that is the same and [plain](is_plain).
+/// The first part of the hash tags of all these keys, if that is the same and plain.
 /// It has its separator, unless the part is a whole key.
-pub(crate) fn shared_prefix<'a>(names: impl Iterator<Item = &'a [u8]> + Clone) -> Option<&'a str> {
+pub fn shared_prefix<'a>(names: impl Iterator<Item = &'a [u8]> + Clone) -> Option<&'a str> {
     let mut tags = names.map(tag_of);
     let first = tags.clone().next()?;
     let shared = |tag: &[u8]| first.iter().zip(tag).take_while(|(a, b)| a == b).count();
@@ -26,7 +26,7 @@ pub(crate) fn shared_prefix<'a>(names: impl Iterator<Item = &'a [u8]> + Clone) -
 }
 
 /// Whether a prefix means only itself: in a list, in a shell, on a terminal and on a page.
-pub(super) fn is_plain(prefix: &str) -> bool {
+pub(crate) fn is_plain(prefix: &str) -> bool {
     let is_separator = |byte| SEPARATORS.contains(&byte) || WEAK_SEPARATORS.contains(&byte);
     (2..=MOST_BYTES).contains(&prefix.len())
         && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || is_separator(byte))

@@ -8,9 +8,8 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::prefix::is_plain;
-use super::tag_of;
-use crate::bytes::{Malformed, Reader, put_short};
+use crate::prefix::is_plain;
+use crate::slot::{SLOTS, crc16, tag_of};
 
 /// A list of prefixes. The default is empty.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,7 +41,8 @@ impl Colocation {
     }
 
     /// The same, where `default` stands for another list.
-    pub(crate) fn parse_with(list: &str, default: &Self) -> Result<Self, String> {
+    #[doc(hidden)]
+    pub fn parse_with(list: &str, default: &Self) -> Result<Self, String> {
         let mut prefixes: Vec<&[u8]> = Vec::new();
         for word in list.split(',').filter(|_| list != "none") {
             let is_allowed = |byte: u8| byte.is_ascii_graphic() && !b"{}*".contains(&byte);
@@ -88,6 +88,12 @@ impl Colocation {
         }
     }
 
+    /// The slot that decides the partition of a key.
+    #[inline]
+    pub fn slot_of(&self, name: &[u8]) -> u16 {
+        crc16(self.tag_of(name)) % SLOTS
+    }
+
     /// Whether a key may lie outside the partition of its slot.
     pub fn displaces(&self, name: &[u8]) -> bool {
         !self.is_empty() && self.tag_of(name).len() != tag_of(name).len()
@@ -95,7 +101,8 @@ impl Colocation {
 
     /// This list with a prefix that brings two keys together, if they have one that a shell takes
     /// without quotes. It ends at their first separator, so that it covers their relatives too.
-    pub(crate) fn joining(&self, one: &[u8], other: &[u8]) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn joining(&self, one: &[u8], other: &[u8]) -> Option<Self> {
         let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b":._-/".contains(byte);
         let pairs = tag_of(one).iter().zip(tag_of(other));
         let common = &tag_of(one)[..pairs.take_while(|(a, b)| a == b && is_plain(a)).count()];
@@ -107,7 +114,8 @@ impl Colocation {
 
     /// This list with a prefix in place of its longer forms. `None` if the list covers that prefix
     /// already or has no room for it, or if the prefix is not plain.
-    pub(crate) fn covering(&self, prefix: &str) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn covering(&self, prefix: &str) -> Option<Self> {
         let listed = || self.prefixes().filter(|it| !it.is_empty());
         if !is_plain(prefix) || listed().any(|it| prefix.as_bytes().starts_with(it)) {
             return None;
@@ -117,21 +125,23 @@ impl Colocation {
         Self::parse(str::from_utf8(&words.join(&b',')).ok()?).ok()
     }
 
-    pub(crate) fn put(&self, bytes: &mut Vec<u8>) {
-        put_short(bytes, self.text());
-    }
-
-    /// Reads a list that is not empty.
-    pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let text = reader.short()?;
+    /// The list whose [`Self::text`] this is, unless that is empty.
+    #[doc(hidden)]
+    pub fn of_text(text: &[u8]) -> Option<Self> {
         if text == Self::QUEUES_0_4.text() {
-            return Ok(Self::QUEUES_0_4);
+            return Some(Self::QUEUES_0_4);
         }
         if text == Self::QUEUES.text() {
-            return Ok(Self::QUEUES);
+            return Some(Self::QUEUES);
         }
-        let list = str::from_utf8(text).ok().and_then(|text| Self::parse(text).ok());
-        list.filter(|list| list.text() == text).ok_or(Malformed)
+        let list = Self::parse(str::from_utf8(text).ok()?).ok()?;
+        (list.text() == text).then_some(list)
+    }
+
+    /// The form in which it is stored.
+    #[doc(hidden)]
+    pub fn text(&self) -> &[u8] {
+        &self.text[..usize::from(self.len)]
     }
 
     #[inline(never)]
@@ -143,10 +153,6 @@ impl Colocation {
 
     fn prefixes(&self) -> impl DoubleEndedIterator<Item = &[u8]> {
         self.text().split(|byte| *byte == b',')
-    }
-
-    fn text(&self) -> &[u8] {
-        &self.text[..usize::from(self.len)]
     }
 
     const fn of_sorted(text: &[u8]) -> Self {
@@ -165,6 +171,7 @@ impl Colocation {
     }
 }
 
+#[inline]
 const fn bit(byte: u8) -> u32 {
     1 << (byte % 32)
 }
