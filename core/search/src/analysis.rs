@@ -17,7 +17,7 @@ use crate::vector::Shape;
 use crate::words::parse_number;
 
 /// The steps for a byte of text that is split into words.
-const TEXT_STEPS: usize = 16;
+pub(crate) const TEXT_STEPS: usize = 16;
 /// The bytes that each value counts towards [`INDEXED_BYTES_MAX`], beside those of its text.
 const VALUE_BYTES: usize = 8;
 
@@ -84,13 +84,15 @@ impl Analysis {
             return Ok(());
         };
         if let Kind::Vector(shape) = &field.kind {
-            steps.spend(shape.stored_bytes())?;
+            self.count_bytes(shape.stored_bytes())?;
+            steps.spend(shape.stored_bytes() + values.len() * Number::STEPS)?;
             self.vectors.push((id, read_vector(shape, &values)?));
             return Ok(());
         }
         let mut position = 0;
         for value in &values {
-            self.count_bytes(value.len(), steps)?;
+            self.count_bytes(value.len())?;
+            steps.spend(value.len() * TEXT_STEPS)?;
             match field.kind {
                 Kind::Text { .. } => {
                     position = self.add_words(id, definition, &value.text(field)?, position);
@@ -105,12 +107,12 @@ impl Analysis {
         Ok(())
     }
 
-    fn count_bytes(&mut self, bytes: usize, steps: &mut Steps) -> Result<(), Error> {
+    fn count_bytes(&mut self, bytes: usize) -> Result<(), Error> {
         self.indexed_bytes += bytes + VALUE_BYTES;
         if self.indexed_bytes > INDEXED_BYTES_MAX {
             return Err(invalid!("the indexed values have more than {INDEXED_BYTES_MAX} bytes"));
         }
-        Ok(steps.spend(bytes * TEXT_STEPS)?)
+        Ok(())
     }
 
     /// Adds the words of a value from a position on. Returns the position of the next value. It
@@ -135,7 +137,7 @@ impl Analysis {
             return;
         }
         for tag in value.split(|byte| Some(*byte) == separator) {
-            let term = normalize_tag(field, &text::decode(tag));
+            let term = fold_tag(field, &text::decode(tag.trim_ascii()));
             if !term.is_empty() || field.flags.index_empty {
                 self.occurrences.push(Occurrence { field: id, term, position: 0 });
             }
@@ -143,9 +145,8 @@ impl Analysis {
     }
 }
 
-/// A tag of a document or a query, as an index holds it.
-pub(crate) fn normalize_tag(field: &Field, tag: &str) -> String {
-    let tag = tag.trim_ascii();
+/// A tag of a document or a query, in the case that an index holds.
+pub(crate) fn fold_tag(field: &Field, tag: &str) -> String {
     if field.flags.case_sensitive { tag.into() } else { text::fold(tag) }
 }
 
@@ -161,6 +162,10 @@ pub(crate) fn values_of<'a>(
     };
     let mut found = path.select(document.text(), steps)?;
     found.retain(|value| value.kind() != JsonKind::Null);
+    let is_vector = field.shape().is_some();
+    if is_vector && found.len() > 1 {
+        return Err(invalid!("the path matches several values"));
+    }
     let mut values = Vec::new();
     for value in &found {
         if value.kind() != JsonKind::Array {
@@ -172,7 +177,9 @@ pub(crate) fn values_of<'a>(
             if values.len() * VALUE_BYTES > INDEXED_BYTES_MAX {
                 return Err(invalid!("the array has too many elements"));
             }
-            values.extend((element.kind() != JsonKind::Null).then_some(Raw::Json(element)));
+            // In a vector, the later elements must not move up.
+            let is_kept = is_vector || element.kind() != JsonKind::Null;
+            values.extend(is_kept.then_some(Raw::Json(element)));
         }
     }
     Ok((!found.is_empty()).then_some(values))

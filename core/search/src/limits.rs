@@ -9,14 +9,14 @@ pub const DEFINITION_BYTES_MAX: usize = 64 << 10;
 /// The dimensions of a vector.
 pub const DIMENSIONS_MAX: usize = 32_768;
 
-/// The bytes of the texts, tags and numbers that an index takes from one document. A document is
-/// indexed at once, and this many take some tens of milliseconds.
+/// The bytes of the texts, tags, numbers and vectors that an index takes from one document. A
+/// document is indexed at once.
 pub const INDEXED_BYTES_MAX: usize = 1 << 20;
 /// The bytes of a text that count for its order.
 pub const SORTED_BYTES_MAX: usize = 1 << 10;
 
-/// The bytes of a query, with each parameter as often as it is used. It is enough for a list of
-/// 20,000 UUIDs.
+/// The bytes of a query with its options, and those of its text with each parameter as often as it
+/// is used. It is enough for a list of 20,000 UUIDs.
 pub const QUERY_BYTES_MAX: usize = 1 << 20;
 /// How many groups, negations and fields may lie inside each other. The parser recurses.
 pub const DEPTH_MAX: usize = 128;

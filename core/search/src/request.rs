@@ -1,8 +1,9 @@
 //! The arguments of FT.SEARCH, as far as they can be read without the index.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::error::{Error, invalid, unsupported};
+use crate::error::{Error, invalid, quoted, unsupported};
 use crate::limits::{LISTED_MAX, QUERY_BYTES_MAX};
 use crate::words::{Words, keyword};
 
@@ -18,8 +19,7 @@ pub struct Request<'a> {
     pub(crate) dialect: u8,
     /// Whether words match only as they are written.
     pub(crate) is_verbatim: bool,
-    /// Names and values in turn.
-    parameters: Vec<&'a [u8]>,
+    parameters: BTreeMap<&'a [u8], &'a [u8]>,
     /// `None`: all fields.
     pub(crate) returned: Option<Vec<Returned<'a>>>,
     pub(crate) sort_by: Option<&'a [u8]>,
@@ -43,6 +43,9 @@ impl<'a> Request<'a> {
 
     /// Reads the arguments that follow the name of the index.
     pub fn parse(words: &[&'a [u8]]) -> Result<Self, Error> {
+        if words.iter().map(|word| word.len()).sum::<usize>() > QUERY_BYTES_MAX {
+            return Err(too_long());
+        }
         let words = &mut Words(words);
         let mut request = Self {
             has_contents: true,
@@ -50,7 +53,7 @@ impl<'a> Request<'a> {
             text: words.value("FT.SEARCH")?,
             dialect: 1,
             is_verbatim: false,
-            parameters: Vec::new(),
+            parameters: BTreeMap::new(),
             returned: None,
             sort_by: None,
             is_descending: false,
@@ -60,17 +63,17 @@ impl<'a> Request<'a> {
         while let Some(option) = words.next() {
             request.take_option(&keyword(option), words)?;
         }
-        let parameter_bytes: usize = request.parameters.iter().map(|it| it.len()).sum();
-        if request.text.len() + parameter_bytes > QUERY_BYTES_MAX {
-            return Err(too_long());
+        if let Some(returned) = &mut request.returned {
+            // Of two items with one name, the first counts.
+            let mut names = BTreeSet::new();
+            returned.retain(|item| names.insert(item.name));
         }
         Ok(request)
     }
 
     /// The value of a parameter.
     pub(crate) fn parameter(&self, name: &str) -> Option<&'a [u8]> {
-        let pairs = self.parameters.as_chunks().0;
-        pairs.iter().find(|[known, _]| *known == name.as_bytes()).map(|[_, value]| *value)
+        self.parameters.get(name.as_bytes()).copied()
     }
 
     /// The number of hits up to the end of the page.
@@ -92,12 +95,7 @@ impl<'a> Request<'a> {
                 self.offset = words.number(option)?;
                 self.limit = words.number(option)?;
             }
-            "PARAMS" => {
-                self.parameters = words.list(option, LISTED_MAX)?.to_vec();
-                if !self.parameters.len().is_multiple_of(2) {
-                    return Err(invalid!("PARAMS takes pairs of a name and a value"));
-                }
-            }
+            "PARAMS" => self.take_parameters(words.list(option, LISTED_MAX)?)?,
             "DIALECT" => match words.number(option)? {
                 dialect @ (1 | 2) => self.dialect = dialect,
                 other => return Err(unsupported(format_args!("DIALECT {other}"))),
@@ -118,20 +116,31 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// Reads `source [AS name] ...`. Of two items with one name, the first counts.
+    /// Reads `name value ...`.
+    fn take_parameters(&mut self, words: &[&'a [u8]]) -> Result<(), Error> {
+        let (pairs, []) = words.as_chunks() else {
+            return Err(invalid!("PARAMS takes pairs of a name and a value"));
+        };
+        for [name, value] in pairs {
+            if self.parameters.insert(name, value).is_some() {
+                return Err(invalid!("Duplicate parameter `{}`", quoted(name)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads `source [AS name] ...`.
     fn take_returned(&mut self, mut words: Words<'_, 'a>) -> Result<(), Error> {
         self.has_contents &= !words.0.is_empty();
         let returned = self.returned.get_or_insert_default();
         while let Some(source) = words.next() {
             let name = if words.take("AS") { words.value("AS")? } else { source };
-            if returned.iter().all(|earlier| earlier.name != name) {
-                returned.push(Returned { source, name });
-            }
+            returned.push(Returned { source, name });
         }
         Ok(())
     }
 }
 
 pub(crate) fn too_long() -> Error {
-    invalid!("A query has at most {QUERY_BYTES_MAX} bytes, with its parameters")
+    invalid!("A query has at most {QUERY_BYTES_MAX} bytes, with its options and parameters")
 }

@@ -9,16 +9,32 @@ const STRAY_BYTES: u32 = 0xF700;
 
 /// Any bytes as a text. Different binary tags stay different.
 pub(crate) fn decode(bytes: &[u8]) -> Cow<'_, str> {
-    if let Ok(text) = str::from_utf8(bytes) {
+    if let Ok(text) = str::from_utf8(bytes)
+        && (text.is_ascii() || !text.contains(looks_stray))
+    {
         return Cow::Borrowed(text);
     }
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
-        text.push_str(chunk.valid());
-        let stray = chunk.invalid().iter();
-        text.extend(stray.filter_map(|byte| char::from_u32(STRAY_BYTES + u32::from(*byte))));
+        for letter in chunk.valid().chars() {
+            if looks_stray(letter) {
+                text.extend(letter.encode_utf8(&mut [0; 4]).bytes().filter_map(stray));
+            } else {
+                text.push(letter);
+            }
+        }
+        text.extend(chunk.invalid().iter().copied().filter_map(stray));
     }
     Cow::Owned(text)
+}
+
+fn stray(byte: u8) -> Option<char> {
+    char::from_u32(STRAY_BYTES + u32::from(byte))
+}
+
+/// Whether a stray byte becomes this character. If so, its own bytes count as stray.
+fn looks_stray(letter: char) -> bool {
+    (STRAY_BYTES + 0x80..=STRAY_BYTES + 0xFF).contains(&u32::from(letter))
 }
 
 /// A text in lower case. Each letter maps by itself, so a prefix stays a prefix.

@@ -136,11 +136,8 @@ impl Shape {
         if numbers.iter().any(|number| !self.round(*number).is_finite()) {
             return Err(invalid!("the vector has an element that is infinite or not a number"));
         }
-        let length = match self.metric {
-            Metric::Cosine => libm::sqrt(numbers.iter().map(|number| number * number).sum()),
-            Metric::L2 | Metric::InnerProduct => 1.0,
-        };
-        let scaled = numbers.iter().map(|number| if length > 0.0 { number / length } else { 0.0 });
+        let unit = (self.metric == Metric::Cosine).then(|| with_length_one(numbers));
+        let scaled = unit.as_deref().unwrap_or(numbers).iter().copied();
         Ok(if self.is_double() {
             scaled.flat_map(f64::to_le_bytes).collect()
         } else {
@@ -200,6 +197,19 @@ impl Element {
             Self::UInt8 => bytes[0].into(),
         }
     }
+}
+
+/// A vector in the same direction. One without a length stays as it is.
+fn with_length_one(numbers: &[f64]) -> Vec<f64> {
+    let largest = numbers.iter().map(|number| number.abs()).fold(0.0, f64::max);
+    if largest == 0.0 {
+        return numbers.to_vec();
+    }
+    // Division by a power of two is exact, and keeps the squares within the range of floats.
+    let power = libm::ldexp(1.0, libm::ilogb(largest));
+    let scaled = numbers.iter().map(|number| number / power);
+    let length = libm::sqrt(scaled.clone().map(|number| number * number).sum());
+    scaled.map(|number| number / length).collect()
 }
 
 /// A float of IEEE 754 with a sign, 5 bits of exponent and 10 of fraction.

@@ -39,7 +39,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let mut contents = Vec::new();
         for output in &query.outputs {
             if let Some(value) = self.output(query, &output.source, id)? {
-                self.spend(value.len() / BYTES_A_STEP)?;
+                self.spend((output.name.len() + value.len()) / BYTES_A_STEP)?;
                 contents.push(Content { name: &output.name, value });
             }
         }

@@ -3,6 +3,7 @@
 //! An AND begins with its smallest part, and looks for the others only `within` the result so far.
 //! So a query that names one user costs that user's documents, whatever else it asks.
 
+use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::{Range, RangeInclusive};
@@ -18,6 +19,11 @@ use crate::stem::{root_of, stem};
 const VISITS_A_SEEK: usize = SEEK_STEPS / VISIT_STEPS;
 /// The steps for judging one term of a field, beside those for its bytes.
 const TERM_STEPS: usize = 256;
+/// The steps for finding the stem of a word, and the further ones for each of its bytes.
+const STEM_STEPS: usize = 512;
+const STEM_BYTE_STEPS: usize = 8;
+/// The steps for counting a position in a posting.
+const COUNT_STEPS: usize = 2;
 /// A distance takes a step for this many bytes of a vector.
 const VECTOR_BYTES_A_STEP: usize = 8;
 
@@ -52,8 +58,9 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             Node::Weighted(_, part) => return self.matches(part, probes, within),
             Node::And(parts) => return self.match_all(parts, probes, within),
             Node::Not(part) => {
+                let unwanted = self.matches(part, probes, within)?;
                 ids = self.all(within)?;
-                sets::subtract(&mut ids, &self.matches(part, probes, within)?);
+                sets::subtract(&mut ids, &unwanted);
                 return Ok(ids);
             }
             Node::Or(parts) => {
@@ -68,7 +75,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
                 ids.extend(self.frequencies(phrase, within)?.iter().map(|it| it.id));
             }
             Node::Tag(field, term) => {
-                self.each_posting(*field, term, within, |it| ids.push(it.id))?;
+                self.each_posting(*field, term, within, 0, |it| ids.push(it.id))?;
             }
             Node::Range(field, range) => ids = self.match_range(*field, range, within)?,
             Node::Missing(field) => {
@@ -96,7 +103,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         for &field in phrase.fields.iter() {
             let weight = self.index.definition.field(field).weight().expect("it is a text field");
             if let [term] = &phrase.terms[..] {
-                self.each_posting(field, term, within, |posting| {
+                self.each_posting(field, term, within, COUNT_STEPS, |posting| {
                     let count = posting.positions().count() as u32;
                     found.push(Frequency { id: posting.id, weighted: weight * f64::from(count) });
                 })?;
@@ -138,7 +145,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
 
     fn all(&mut self, within: Within<'_>) -> Result<Vec<Id>, Error> {
         let entries = &self.index.entries;
-        self.spend(within.map_or(entries.len() * VISIT_STEPS, <[Id]>::len))?;
+        self.spend(within.map_or(entries.len(), <[Id]>::len) * VISIT_STEPS)?;
         if let Some(within) = within {
             return Ok(within.to_vec());
         }
@@ -236,7 +243,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     }
 
     fn ranks_with(&mut self, prefix: &[u8]) -> Result<Range<usize>, Error> {
-        self.spend(2 * SEEK_STEPS)?;
+        self.spend(2 * SEEK_STEPS + prefix.len())?;
         Ok(self.index.ranks_with(prefix))
     }
 
@@ -256,11 +263,10 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let mut ids: Option<Vec<Id>> = None;
         for (offset, term) in (0..).zip(terms) {
             let mut own = Vec::new();
-            self.each_posting(field, term, ids.as_deref().or(within), |posting| {
+            self.each_posting(field, term, ids.as_deref().or(within), VISIT_STEPS, |posting| {
                 let positions = posting.positions().filter_map(|it| it.checked_sub(offset));
                 own.extend(positions.map(|start| (posting.id, start)));
             })?;
-            self.spend(own.len() * VISIT_STEPS)?;
             sets::normalize(&mut own);
             if offset > 0 {
                 sets::intersect(&mut own, &starts);
@@ -276,31 +282,29 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     }
 
     /// Visits the postings of all words or tags that a term stands for. Some may lie outside of
-    /// `within`.
+    /// `within`. A visit takes `position_steps` for each position.
     fn each_posting(
         &mut self,
         field: FieldId,
         term: &Term,
         within: Within<'_>,
+        position_steps: usize,
         mut visit: impl FnMut(Posting<'a>),
     ) -> Result<(), Error> {
         let index = self.index;
         for Run { head, ranks } in self.runs(field, term)? {
-            let mut bytes = 0;
-            let mut visit = |record: &'a [u8]| {
+            let mut visit = |reader: &mut Self, record: &'a [u8]| {
                 let posting = Posting::of(&record[head.len()..]);
-                bytes += posting.bytes();
-                visit(posting);
+                reader.spend(posting.bytes() * position_steps).map(|()| visit(posting))
             };
             if let Some(ids) = within.filter(|it| it.len() * VISITS_A_SEEK < ranks.len()) {
-                self.spend(ids.len() * SEEK_STEPS)?;
+                self.spend(ids.len() * (SEEK_STEPS + head.len()))?;
                 let find = |id: &Id| index.first_with(&record::with_id(head.clone(), *id));
-                ids.iter().filter_map(find).for_each(&mut visit);
+                ids.iter().filter_map(find).try_for_each(|record| visit(self, record))?;
             } else {
                 self.spend(ranks.len() * VISIT_STEPS)?;
-                index.records.walk(ranks).for_each(&mut visit);
+                index.records.walk(ranks).try_for_each(|record| visit(self, record))?;
             }
-            self.spend(bytes)?;
         }
         Ok(())
     }
@@ -313,7 +317,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         if matching == Matching::Exact {
             return Ok(vec![Run { head: record::term(field, text), ranks }]);
         }
-        let own_stem = if matching == Matching::Stem { stem(text) } else { <_>::default() };
+        let own_stem = if matching == Matching::Stem { self.stem(text)? } else { String::new() };
         let mut runs = Vec::new();
         while !ranks.is_empty() {
             let run = self.first_run(ranks.clone())?;
@@ -321,7 +325,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             let word = record::term_in(&run.head);
             let fits = match matching {
                 Matching::Exact | Matching::Prefix => true,
-                Matching::Stem => stem(word) == own_stem,
+                Matching::Stem => self.stem(word)? == own_stem,
                 Matching::Suffix => word.ends_with(text),
                 Matching::Infix => word.contains(text),
             };
@@ -348,11 +352,16 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     fn candidates(&mut self, field: FieldId, term: &Term) -> Result<Range<usize>, Error> {
         let prefix = match self.matching(field, term) {
             Matching::Exact => record::term(field, &term.text),
-            Matching::Stem => record::terms_from(field, root_of(&stem(&term.text))),
+            Matching::Stem => record::terms_from(field, root_of(&self.stem(&term.text)?)),
             Matching::Prefix => record::terms_from(field, &term.text),
             Matching::Suffix | Matching::Infix => record::terms_from(field, ""),
         };
         self.ranks_with(&prefix)
+    }
+
+    fn stem(&mut self, word: &str) -> Result<String, Error> {
+        self.spend(STEM_STEPS + word.len() * STEM_BYTE_STEPS)?;
+        Ok(stem(word))
     }
 
     fn matching(&self, field: FieldId, term: &Term) -> Matching {

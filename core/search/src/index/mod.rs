@@ -125,7 +125,7 @@ impl<R: Records, D: Document> Index<R, D> {
         self.counts
     }
 
-    /// Bytes of memory. They fall with each removal.
+    /// Bytes of memory. A removed document leaves a few, until another one takes its number.
     pub fn memory(&self) -> usize {
         let vectors: usize = self.vectors.iter().map(|(_, vectors)| vectors.memory()).sum();
         self.records.memory() + self.entries.memory() + self.entry_bytes + vectors

@@ -10,7 +10,7 @@ const PAGE: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Paged<T> {
-    /// All but the last one are full.
+    /// Each ends with the last element that was ever set in it.
     pages: Arc<Vec<Arc<Vec<T>>>>,
 }
 
@@ -26,17 +26,18 @@ impl<T: Clone + Default> Paged<T> {
     /// Sets an element, and returns the old one. The array grows as far as necessary.
     pub(super) fn replace(&mut self, at: Id, new: T) -> T {
         let at = at as usize;
-        let missing = (at + 1).saturating_sub(self.len());
         let pages = Arc::make_mut(&mut self.pages);
-        for _ in 0..missing {
-            if pages.last().is_none_or(|last| last.len() == PAGE) {
-                pages.push(Arc::default());
-            }
-            Arc::make_mut(pages.last_mut().expect("there is one now")).push(T::default());
+        if pages.len() <= at / PAGE {
+            pages.resize(at / PAGE + 1, Arc::default());
         }
-        core::mem::replace(&mut Arc::make_mut(&mut pages[at / PAGE])[at % PAGE], new)
+        let page = Arc::make_mut(&mut pages[at / PAGE]);
+        if page.len() <= at % PAGE {
+            page.resize(at % PAGE + 1, T::default());
+        }
+        core::mem::replace(&mut page[at % PAGE], new)
     }
 
+    /// All elements, if the array has grown by one at a time.
     pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
         self.pages.iter().flat_map(|page| page.iter())
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use driftless_json::Steps;
 
-use crate::analysis::Analysis;
+use crate::analysis::{Analysis, TEXT_STEPS};
 use crate::error::{Error, invalid};
 use crate::index::entry::Entry;
 use crate::index::{Document, Id, Index, Records, SEEK_STEPS, VISIT_STEPS, record};
@@ -123,7 +123,8 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let index = self.index;
         let Some(&id) = self.first_ids(record::FAILED, b"", 1)?.first() else { return Ok(None) };
         let entry = index.entry(id);
-        self.spend(entry.document.bytes() * index.definition.fields.len())?;
+        // An analysis has its own limits, and no document may keep this from an answer.
+        self.steps.spend(entry.document.bytes() * (index.definition.fields.len() + TEXT_STEPS))?;
         let why = Analysis::of(&entry.document, &index.definition, &mut 0).err();
         let reason = why.expect("an analysis can be repeated").to_string();
         Ok(Some(Failure { key: &entry.key, reason }))

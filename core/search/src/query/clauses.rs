@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::analysis::normalize_tag;
+use crate::analysis::fold_tag;
 use crate::error::{Error, invalid, quoted};
 use crate::field::FieldId;
 use crate::index::ordered;
@@ -104,7 +104,10 @@ impl<'p> Parser<'p> {
         let stars = Stars { before, after: self.take("*") };
         let matching = self.wildcard(stars)?.unwrap_or(Matching::Exact);
         let field = self.definition.field(id);
-        let text = normalize_tag(field, &tag);
+        // A space beside a star lies inside the tags that match.
+        let tag = if stars.before { &tag } else { tag.trim_ascii_start() };
+        let tag = if stars.after { tag } else { tag.trim_ascii_end() };
+        let text = fold_tag(field, tag);
         if text.is_empty() && !field.flags.index_empty {
             return Err(lacks_empty());
         }

@@ -9,6 +9,7 @@ mod phrases;
 mod vectors;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -23,6 +24,8 @@ use crate::request::{Request, Returned};
 
 /// The steps for parsing a byte.
 const BYTE_STEPS: usize = 32;
+/// The steps for comparing two names.
+const NAME_STEPS: usize = 4;
 
 /// A query on one definition.
 #[derive(Debug)]
@@ -138,10 +141,14 @@ impl<'a> Query<'a> {
         steps: &mut Steps,
     ) -> Result<Self, Error> {
         steps.spend(request.text.len() * BYTE_STEPS)?;
-        let mut query = parser::parse(request, definition)?;
+        let mut query = parser::parse(request, definition, steps)?;
+        query.check_names()?;
         query.sort_by = request.sort_by.map(|name| query.sort_by(name, definition)).transpose()?;
         query.outputs = match &request.returned {
             Some(returned) => {
+                let bytes: usize = returned.iter().map(|it| it.source.len() + it.name.len()).sum();
+                let names = query.probes.len() + definition.fields.len();
+                steps.spend(bytes * BYTE_STEPS + returned.len() * names * NAME_STEPS)?;
                 let outputs = returned.iter().filter_map(|it| query.output(*it, definition));
                 outputs.collect::<Result<_, _>>()?
             }
@@ -163,6 +170,16 @@ impl<'a> Query<'a> {
             self.filter.add_scored(1.0, &mut scored);
         }
         scored
+    }
+
+    /// Refuses two distances with one name.
+    fn check_names(&self) -> Result<(), Error> {
+        let mut seen = BTreeSet::new();
+        let mut names = self.probes.iter().filter_map(|probe| probe.name.as_deref());
+        match names.find(|name| !seen.insert(*name)) {
+            Some(name) => Err(invalid!("Two distances have the name `{}`", quoted(name))),
+            None => Ok(()),
+        }
     }
 
     fn probe_named(&self, name: &[u8]) -> Option<usize> {

@@ -14,11 +14,13 @@ use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use driftless_json::Steps;
+
 use crate::definition::Definition;
 use crate::error::{Error, invalid, quoted, unsupported};
 use crate::field::FieldId;
 use crate::limits::{DEPTH_MAX, QUERY_BYTES_MAX, WILDCARDS_MAX};
-use crate::query::{Matching, Node, Probe, Query};
+use crate::query::{BYTE_STEPS, Matching, Node, Probe, Query};
 use crate::request::{Request, too_long};
 use crate::text;
 use crate::words::{check_weight, keyword, parse_number};
@@ -38,6 +40,7 @@ pub(super) struct Parser<'p> {
     /// The text that is left.
     pub(super) rest: &'p str,
     pub(super) probes: Vec<Probe>,
+    steps: &'p mut Steps,
     /// The length of the whole text, and the same with the parameters so far.
     length: usize,
     expanded: usize,
@@ -57,6 +60,7 @@ pub(super) struct Attribute<'p> {
 pub(super) fn parse<'a>(
     request: &'a Request<'a>,
     definition: &Definition,
+    steps: &mut Steps,
 ) -> Result<Query<'a>, Error> {
     let text = text::decode(request.text);
     let mut parser = Parser {
@@ -64,6 +68,7 @@ pub(super) fn parse<'a>(
         definition,
         rest: &text,
         probes: Vec::new(),
+        steps,
         length: text.len(),
         expanded: request.text.len(),
         depth: 0,
@@ -157,7 +162,8 @@ impl<'p> Parser<'p> {
 
     /// Reads `=>{$name: value; ...}`, if that follows.
     pub(super) fn attributes(&mut self) -> Result<Vec<Attribute<'p>>, Error> {
-        let after_arrow = self.rest.trim_start().strip_prefix("=>");
+        self.peek();
+        let after_arrow = self.rest.strip_prefix("=>");
         let Some(inner) = after_arrow.and_then(|rest| rest.trim_start().strip_prefix('{')) else {
             return Ok(Vec::new());
         };
@@ -182,6 +188,9 @@ impl<'p> Parser<'p> {
                 Ok(Node::Weighted(check_weight(weight, "$weight")?, node))
             }
             (_, Node::Near(probe)) => self.tune(probe, attribute).map(|()| Node::Near(probe)),
+            (_, Node::Weighted(weight, inner)) => {
+                Ok(Node::Weighted(weight, Box::new(self.apply(attribute, *inner)?)))
+            }
             (name, _) => Err(unsupported(format_args!("The attribute ${name}"))),
         }
     }
@@ -237,6 +246,11 @@ impl<'p> Parser<'p> {
 
     /// The value of a parameter, if one follows.
     pub(super) fn parameter(&mut self) -> Result<Option<&'p [u8]>, Error> {
+        self.parameter_costing(BYTE_STEPS)
+    }
+
+    /// The same, if reading a byte of the value takes these steps.
+    pub(super) fn parameter_costing(&mut self, steps: usize) -> Result<Option<&'p [u8]>, Error> {
         if !(self.is_modern() && self.take("$")) {
             return Ok(None);
         }
@@ -245,7 +259,11 @@ impl<'p> Parser<'p> {
         let value =
             value.ok_or_else(|| invalid!("No such parameter `{}`", quoted(name.as_bytes())))?;
         self.expanded += value.len();
-        if self.expanded > QUERY_BYTES_MAX { Err(too_long()) } else { Ok(Some(value)) }
+        if self.expanded > QUERY_BYTES_MAX {
+            return Err(too_long());
+        }
+        self.steps.spend(value.len() * steps)?;
+        Ok(Some(value))
     }
 
     /// A parameter, or else a number or a name.

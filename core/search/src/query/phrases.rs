@@ -14,6 +14,8 @@ use crate::query::parser::{Fields, Parsed, Parser, Stars, join};
 use crate::query::{Matching, Node, Phrase, Term};
 use crate::text;
 
+const STAR_BESIDE_QUOTES: &str = "A `*` beside a quoted phrase";
+
 impl<'p> Parser<'p> {
     /// Reads a word, a quoted phrase, or the `*` of all documents.
     pub(super) fn phrase(&mut self, fields: &Fields) -> Parsed {
@@ -22,12 +24,18 @@ impl<'p> Parser<'p> {
         }
         self.refuse_pattern()?;
         if let Some(quoted) = self.quoted()? {
+            if self.rest.starts_with('*') {
+                return Err(unsupported(STAR_BESIDE_QUOTES));
+            }
             if quoted.is_empty() {
                 return self.empty_text(fields).map(Some);
             }
             return Ok(self.either_meaning(&text::words(quoted), Stars::default(), fields));
         }
         let before = self.take("*");
+        if before && self.rest.starts_with('"') {
+            return Err(unsupported(STAR_BESIDE_QUOTES));
+        }
         if before && !self.rest.starts_with(|letter| letter == '$' || text::begins_word(letter)) {
             return Ok(Some(Node::All));
         }

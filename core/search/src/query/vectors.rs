@@ -6,6 +6,9 @@ use crate::query::parser::{Attribute, Parser};
 use crate::query::{Knn, Node, Probe};
 use crate::words::{keyword, parse};
 
+/// The steps for reading a byte of a vector.
+const BYTE_STEPS: usize = 4;
+
 impl Parser<'_> {
     /// Reads `[KNN count @field $vector [attribute value ...]]`, and further attributes.
     pub(super) fn knn(&mut self) -> Result<Knn, Error> {
@@ -50,7 +53,7 @@ impl Parser<'_> {
     fn probe(&mut self, field: FieldId, radius: f64) -> Result<usize, Error> {
         self.check_type(field, "VECTOR")?;
         let shape = self.definition.field(field).shape().expect("its type was checked");
-        let blob = self.parameter()?.ok_or_else(|| self.syntax_error())?;
+        let blob = self.parameter_costing(BYTE_STEPS)?.ok_or_else(|| self.syntax_error())?;
         let vector = shape.read_blob(blob);
         let vector =
             vector.map_err(|why| invalid!("Error parsing vector similarity query: {why}"))?;
@@ -59,7 +62,11 @@ impl Parser<'_> {
     }
 
     fn expect_keyword(&mut self, expected: &str) -> Result<(), Error> {
-        let error = self.syntax_error();
-        if keyword(self.value()?) == expected { Ok(()) } else { Err(error) }
+        let before = self.rest;
+        if keyword(self.value()?) == expected {
+            return Ok(());
+        }
+        self.rest = before;
+        Err(self.syntax_error())
     }
 }
