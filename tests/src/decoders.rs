@@ -11,6 +11,7 @@ mod lua;
 mod recording;
 mod restore;
 mod ring;
+mod search;
 mod texts;
 
 use std::cell::Cell;
@@ -45,13 +46,14 @@ pub use lua::{cjson, cmsgpack, lua, structs};
 pub use recording::recording;
 pub use restore::restore;
 pub use ring::{changes, ring};
+pub use search::search;
 pub use texts::{answers, greeting, settings, stories};
 
 /// A decoder: its name, a function that feeds it any bytes, and samples of valid input.
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 29] = [
+pub const DECODERS: [Decoder; 30] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -77,6 +79,7 @@ pub const DECODERS: [Decoder; 29] = [
     ("structs", structs, lua::structs_samples),
     ("json", json, json::text_samples),
     ("json_paths", json_paths, json::path_samples),
+    ("search", search, search::samples),
     ("answers", answers, texts::answers_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),

@@ -156,6 +156,11 @@ fn paths_in_documents() {
 }
 
 #[test]
+fn definitions_and_queries() {
+    check("search");
+}
+
+#[test]
 fn json_in_scripts() {
     check("cjson");
 }

@@ -1,0 +1,181 @@
+//! Each limit on both of its sides, and work that the steps must count.
+
+use driftless_json::Steps;
+use driftless_search::limits::{
+    DEFINITION_BYTES_MAX, DEPTH_MAX, DIMENSIONS_MAX, FIELDS_MAX, HITS_MAX, INDEXED_BYTES_MAX,
+    LISTED_MAX, PREFIXES_MAX, QUERY_BYTES_MAX, SORTED_BYTES_MAX, STEPS_MAX, WILDCARDS_MAX,
+};
+use driftless_search::{Definition, Error, Moment};
+
+use crate::store::{Index, NOW, Value, empty, failure, hash, index_of, search, search_all, words};
+
+/// Checks that `most` is the last size that works, and that the error names the limit.
+#[track_caller]
+fn check(most: usize, named: usize, attempt: impl Fn(usize) -> Result<(), Error>) {
+    assert_eq!(attempt(most), Ok(()));
+    let error = attempt(most + 1).unwrap_err().to_string();
+    assert!(error.contains(&named.to_string()), "{error}");
+}
+
+fn define(text: &str) -> Result<(), Error> {
+    Definition::parse(&words(text)).map(drop)
+}
+
+fn ask(index: &Index, text: &str) -> Result<(), Error> {
+    search(index, &words(text)).map(drop)
+}
+
+fn numbered(count: usize, item: impl Fn(usize) -> String) -> String {
+    (0..count).map(item).collect::<Vec<_>>().join(" ")
+}
+
+fn vector_field(name: &str, dimensions: usize) -> String {
+    format!("{name} VECTOR FLAT 6 TYPE INT8 DISTANCE_METRIC L2 DIM {dimensions}")
+}
+
+#[test]
+fn definitions_have_limits() {
+    check(FIELDS_MAX, FIELDS_MAX, |count| {
+        define(&format!("SCHEMA {}", numbered(count, |at| format!("f{at} TAG"))))
+    });
+    check(PREFIXES_MAX, PREFIXES_MAX, |count| {
+        define(&format!("PREFIX {count} {} SCHEMA f TAG", "p ".repeat(count)))
+    });
+    check(LISTED_MAX, LISTED_MAX, |count| {
+        define(&format!("STOPWORDS {count} {} SCHEMA f TAG", "w ".repeat(count)))
+    });
+    check(DEFINITION_BYTES_MAX - "SCHEMA  TAG ".len(), DEFINITION_BYTES_MAX, |bytes| {
+        define(&format!("SCHEMA {} TAG", "f".repeat(bytes)))
+    });
+    check(DIMENSIONS_MAX, DIMENSIONS_MAX, |count| {
+        define(&format!("SCHEMA {}", vector_field("v", count)))
+    });
+}
+
+#[test]
+fn the_last_field_works_like_any_other() {
+    let others = numbered(FIELDS_MAX - 1, |at| format!("f{at} TAG"));
+    let documents = [("k", hash(&[("last", "12")]))];
+    for (kind, query) in [("TEXT", "*2"), ("TAG", "@last:{*2}"), ("NUMERIC", "@last:[1,inf]")] {
+        let index = index_of(&format!("SCHEMA {others} last {kind}"), documents.clone());
+        assert_eq!(search(&index, &words(query)).unwrap().total, 1, "{kind}");
+    }
+}
+
+#[test]
+fn documents_have_limits() {
+    let add = |definition: &str, value: Vec<u8>| {
+        let index = index_of(definition, [("k", hash(&[("f", value)]))]);
+        failure(&index).map_or(Ok(()), |reason| Err(Error::Invalid(reason)))
+    };
+    // Each value counts 8 bytes more.
+    check(INDEXED_BYTES_MAX / 2 - 8, INDEXED_BYTES_MAX, |bytes| {
+        add("SCHEMA f TEXT SORTABLE f AS g TAG SORTABLE", vec![b'x'; bytes])
+    });
+    check(INDEXED_BYTES_MAX / (4 * DIMENSIONS_MAX + 8), INDEXED_BYTES_MAX, |count| {
+        let fields = numbered(count, |at| vector_field(&format!("f AS v{at}"), DIMENSIONS_MAX));
+        add(&format!("SCHEMA {fields}"), vec![1; DIMENSIONS_MAX])
+    });
+}
+
+#[test]
+fn only_the_beginning_of_a_text_decides_its_order() {
+    for (common, first) in [(SORTED_BYTES_MAX - 1, b"2"), (SORTED_BYTES_MAX, b"1")] {
+        let document = |last| hash(&[("f", "x".repeat(common) + last)]);
+        for definition in ["SCHEMA f TAG", "SCHEMA f TAG SORTABLE"] {
+            let index = index_of(definition, [("1", document("b")), ("2", document("a"))]);
+            assert_eq!(search(&index, &words("* SORTBY f")).unwrap().hits[0].key, first);
+        }
+    }
+}
+
+#[test]
+fn queries_have_limits() {
+    let index = &empty("SCHEMA f TEXT t TAG");
+    check(QUERY_BYTES_MAX, QUERY_BYTES_MAX, |bytes| ask(index, &"x".repeat(bytes)));
+    check(QUERY_BYTES_MAX - "*RETURN1".len(), QUERY_BYTES_MAX, |bytes| {
+        ask(index, &format!("* RETURN 1 {}", "x".repeat(bytes)))
+    });
+    check((QUERY_BYTES_MAX - "$p|$p".len()) / 2, QUERY_BYTES_MAX, |bytes| {
+        ask(index, &format!("$p|$p DIALECT 2 PARAMS 2 p {}", "x".repeat(bytes)))
+    });
+    check(WILDCARDS_MAX - 1, WILDCARDS_MAX, |count| {
+        ask(index, &format!("{}@t:{{*x}}", "x*|".repeat(count)))
+    });
+    check(LISTED_MAX, LISTED_MAX, |count| {
+        ask(index, &format!("* RETURN {count} {}", numbered(count, |at| at.to_string())))
+    });
+    check(LISTED_MAX, LISTED_MAX, |count| {
+        ask(index, &format!("* PARAMS {count} {}", numbered(count, |at| at.to_string())))
+    });
+}
+
+#[test]
+fn the_deepest_query_fits_a_small_stack() {
+    let deepest = || {
+        let index = &index_of("SCHEMA f TEXT", [("k", hash(&[("f", "x")]))]);
+        let levels = [("(", ")"), ("-", ""), ("~", ""), ("@f:", ""), ("(y|x,", ")=>{$weight:1e6}")];
+        for (open, close) in levels {
+            for dialect in [1, 2] {
+                check(DEPTH_MAX - 1, DEPTH_MAX, |depth| {
+                    let query = [open.repeat(depth), close.repeat(depth)].join("x");
+                    let text = format!("{query} DIALECT {dialect}");
+                    let hits = search(index, &words(&text))?.hits;
+                    assert!(hits.iter().all(|hit| f64::from_bits(hit.score).is_finite()));
+                    Ok(())
+                });
+            }
+        }
+        ask(index, &format!("x=>{{{}}}", "$weight:1;".repeat(50_000))).unwrap();
+    };
+    std::thread::Builder::new().stack_size(512 << 10).spawn(deepest).unwrap().join().unwrap();
+}
+
+#[test]
+fn a_page_ends_within_the_first_hits_however_documents_are_divided() {
+    let definition = format!("SCHEMA {}", vector_field("v", 1));
+    let part = |keys: std::ops::Range<usize>| {
+        index_of(&definition, keys.map(|key| (key.to_be_bytes(), hash(&[("v", "x")]))))
+    };
+    let whole = part(0..HITS_MAX + 1);
+    let halves = [part(0..HITS_MAX / 2), part(HITS_MAX / 2..HITS_MAX + 1)];
+    for indexes in [&[&whole][..], &halves.each_ref()] {
+        let ask =
+            |text: String| search_all(indexes, &words(&text), &mut Steps::new(u64::MAX)).map(drop);
+        check(HITS_MAX - 1, HITS_MAX, |offset| ask(format!("* LIMIT {offset} 1")));
+        check(HITS_MAX, HITS_MAX, |count| {
+            ask(format!("*=>[KNN$k@v$q] DIALECT 2 PARAMS 4 q x k {count}"))
+        });
+    }
+}
+
+#[test]
+fn a_query_ends_after_its_steps() {
+    let index = index_of("SCHEMA n NUMERIC", [("k", hash(&[("n", "many")]))]);
+    let steps = &mut Steps::new(u64::MAX);
+    steps.spend(STEPS_MAX as usize).unwrap();
+    let failure = index.reader(Moment::new(NOW, 0), steps).unwrap().version_of(b"k");
+    assert!(failure.unwrap_err().to_string().starts_with("The query takes too long"));
+}
+
+/// Each of these takes some milliseconds, although its text is short or its hits are few.
+#[test]
+fn costly_work_reaches_a_pause() {
+    let pauses = |index: &Index, text: &str| {
+        let outcome = search_all(&[index], &words(text), &mut Steps::new(1 << 20));
+        assert_eq!(outcome, Err(Error::Pause), "{text:.60}");
+    };
+    let plain = empty("SCHEMA t TAG");
+    let uses = "$p|".repeat(200);
+    pauses(&plain, &format!("{uses}$p DIALECT 2 PARAMS 2 p {}", "x.".repeat(1_000)));
+    pauses(&plain, &format!("* RETURN 1 {}", "x".repeat(500_000)));
+
+    let wide = empty(&format!("SCHEMA {}", numbered(32, |at| format!("f{at} TEXT"))));
+    pauses(&wide, &format!("{} LIMIT 0 0", "x".repeat(8_000)));
+
+    let repeats = index_of("SCHEMA f TEXT", [("k", hash(&[("f", "x ".repeat(100_000))]))]);
+    pauses(&repeats, r#""x,y" LIMIT 0 0"#);
+
+    let documents = (0..1_000_u32).map(|key| (key.to_be_bytes(), Value::default()));
+    pauses(&index_of("SCHEMA t TAG", documents), &format!("{} LIMIT 0 0", "(*)".repeat(500)));
+}

@@ -1,0 +1,381 @@
+//! What definitions, documents and queries mean, and how each wrong one is refused.
+
+use driftless_json::Steps;
+use driftless_search::{Definition, Error, Field, Moment};
+
+use crate::store::{
+    Found, Index, NOW, Value, empty, failure, floats, hash, index_of, json, search, words,
+};
+
+/// Checks lines of `input -> output`.
+fn check(table: &str, function: impl Fn(&str) -> String) {
+    let wrong = table.lines().map(str::trim).filter_map(|line| {
+        let (input, wanted) = line.split_once(" ->").unwrap();
+        let found = function(input);
+        (found != wanted.trim()).then(|| format!("{input} -> {found}\n  and not {wanted}\n"))
+    });
+    let wrong: String = wrong.collect();
+    assert!(wrong.is_empty(), "\n{wrong}");
+}
+
+/// The hits of `query` or `query ## options`, which follow some `usual` options.
+fn hits(index: &Index, usual: &str, input: &str) -> String {
+    let (query, options) = input.split_once(" ## ").unwrap_or((input, ""));
+    let origin = floats(&[0.0, 0.0]);
+    let parameters = [&b"PARAMS"[..], b"4", b"origin", &origin, b"empty", b""];
+    let arguments = [&[query.as_bytes()][..], &parameters, &words(usual), &words(options)].concat();
+    let print = |hit: &Found| match hit.contents.join(", ") {
+        contents if contents.is_empty() => hit.key.escape_ascii().to_string(),
+        contents => format!("{}({contents})", hit.key.escape_ascii()),
+    };
+    match search(index, &arguments) {
+        Ok(page) => page.hits.iter().map(print).collect::<Vec<_>>().join(" "),
+        Err(error) => error.to_string(),
+    }
+}
+
+/// A document for each set of the words x, y and z. Only y is in the field g.
+fn subsets() -> Index {
+    let document = |key: &'static str| {
+        let own = |word| if key.contains(word) { word } else { "" };
+        (key, hash(&[("f", format!("{} {}", own("x"), own("z"))), ("g", own("y").into())]))
+    };
+    let keys = ["0", "x", "xy", "xyz", "xz", "y", "yz", "z"];
+    index_of("SCHEMA f TEXT g TEXT n NUMERIC", keys.map(document))
+}
+
+#[test]
+fn dialect_1_binds_loosely() {
+    let index = subsets();
+    check(
+        r"x y -> xy xyz
+        x y | z -> xy xyz xz yz z
+        x | y z -> x xy xyz xz yz
+        x | y (z) -> xyz xz yz
+        (x) y | z -> xy xyz xz
+        -x y -> 0 x xz y yz z
+        -x | y -> 0 z
+        (-x) y -> y yz
+        z -x y -> xz yz z
+        @f:x y ->
+        @f:x z -> xyz xz
+        @f:x @g:y -> xy xyz
+        (@f:x) y -> xy xyz
+        @f|g:x y -> xy xyz
+        $empty -> Syntax error at offset 0 near $empty
+        @n:[1] -> Syntax error at offset 5 near ]
+        @n>1 -> Syntax error at offset 2 near >1
+        *=>[KNN 1 @v $origin] -> Syntax error at offset 1 near =>[KNN",
+        |input| hits(&index, "NOCONTENT SORTBY n", input),
+    );
+}
+
+#[test]
+fn dialect_2_binds_tightly() {
+    let index = subsets();
+    check(
+        r"* -> 0 x xy xyz xz y yz z
+        x y | z -> xy xyz xz yz z
+        x | y (z) -> x xy xyz xz yz
+        (x) y | z -> xy xyz xz yz z
+        (x | y) z -> xyz xz yz
+        -x y -> y yz
+        -x | y -> 0 xy xyz y yz z
+        -(x y) -> 0 x xz y yz z
+        --x -> x xy xyz xz
+        -* ->
+        x ~y -> x xy xyz xz
+        @f:x y -> xy xyz
+        @f:(x | y) -> x xy xyz xz
+        @f:-x @g:y -> y yz
+        @g|f|g:(x y) -> xy xyz
+        x, y; z! -> xyz
+        the x (of | an) -y -> x xz
+        -the ->",
+        |input| hits(&index, "NOCONTENT SORTBY n DIALECT 2", input),
+    );
+}
+
+fn shop() -> Index {
+    let definition = "SCHEMA title TEXT WEIGHT 5 SORTABLE body TEXT INDEXEMPTY code TEXT NOSTEM \
+        t TAG INDEXMISSING INDEXEMPTY c TAG SEPARATOR ; CASESENSITIVE n NUMERIC \
+        hidden TAG SORTABLE NOINDEX v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
+    let lines = [
+        "title=Walking the Dog|body=A brown dog walks in the rain.|code=walks|t=Red, dark blue |n=10",
+        r"title=brown bears|body=dog-tired; an e\-mail|t=red,darkness|c=Ab;x,y|n=-2.5|hidden=b",
+        "title=Rain|body=ΟΔΟΣ «Café» snake_case e mail|t=a@b.c,,ÉTÉ|c=ab|n=-0|hidden=A",
+        "body=|n=inf",
+    ];
+    let vectors = [Some([3.0, 4.0]), Some([1.0, 0.0]), Some([0.0, 0.5]), None];
+    let documents = lines.into_iter().zip(vectors).map(|(line, vector)| {
+        let fields: Vec<_> = line.split('|').map(|it| it.split_once('=').unwrap()).collect();
+        let mut document = hash(&fields);
+        document.fields.extend(vector.map(|it| (b"v".to_vec(), floats(&it))));
+        document
+    });
+    index_of(definition, ["1", "2", "3", "4"].into_iter().zip(documents))
+}
+
+fn check_shop(table: &str) {
+    let index = shop();
+    check(table, |input| hits(&index, "NOCONTENT DIALECT 2", input));
+}
+
+#[test]
+fn words_and_phrases() {
+    check_shop(
+        r#"DOG -> 1 2
+        rain -> 3 1
+        (@title:rain)=>{$weight: 0.01} | @body:rain -> 1 3
+        * ~bears -> 2 1 3 4
+        @body:walked -> 1
+        @body:walked ## VERBATIM ->
+        @body:"walked" ->
+        @code:walk ->
+        @code:walks -> 1
+        "brown dog" -> 1
+        "dog brown" ->
+        "walks on a rain" -> 1
+        "dog tired" -> 2
+        "bears dog" ->
+        @body:e\-mail -> 2 3
+        @body:"brown\.dog" -> 1
+        @body:brown\.d* -> 1
+        οδοσ café -> 3
+        snake ->
+        snake_case -> 3
+        bea* -> 2
+        *ears -> 2
+        *ear ->
+        *ear* -> 2
+        $w* ## PARAMS 2 w BEA -> 2
+        @body:"" -> 4
+        @body:$empty -> 4"#,
+    );
+}
+
+#[test]
+fn tags_and_numbers() {
+    check_shop(
+        r#"@t:{RED} -> 1 2
+        @t:{ dark blue | été } -> 1 3
+        @t:{dark} ->
+        @t:{dark*} -> 1 2
+        @t:{dark\ *} -> 1
+        @t:{*\ blue} -> 1
+        @t:{*\ ness} ->
+        @t:{*rkn*} -> 2
+        @t:{a\@b\.c} -> 3
+        @t:{"a@b.c"} -> 3
+        @t:{$p} ## PARAMS 2 p a@b.c -> 3
+        @t:{""} -> 3
+        ismissing(@t) -> 4
+        @c:{Ab} -> 2
+        @c:{x\,y} -> 2
+        @n:[-2.5 10] -> 1 2 3
+        @n:[(-2.5, (1e1] -> 3
+        @n:[0] -> 3
+        @n:[(-0 +inf] -> 1 4
+        @n:[-inf (0] -> 2
+        @n:[(inf inf] ->
+        @n:[10 0] ->
+        @n==10 -> 1
+        @n!=10 -> 2 3 4
+        @n>0 -> 1 4
+        @n>=0 -> 1 3 4
+        @n<0 -> 2
+        @n <= $p ## PARAMS 2 p 0 -> 2 3"#,
+    );
+}
+
+#[test]
+fn binary_tags_stay_apart() {
+    let tags = [&b"\x80"[..], b"\x81", "\u{F780}".as_bytes(), b"\xEF\x9E", b"\xFF\0"];
+    let index = index_of("SCHEMA t TAG", tags.map(|tag| (tag, hash(&[("t", tag)]))));
+    for tag in tags {
+        let arguments = [words("@t:{$p} DIALECT 2 PARAMS 2 p"), vec![tag]].concat();
+        let found = search(&index, &arguments).unwrap().hits.into_iter().map(|hit| hit.key);
+        assert_eq!(found.collect::<Vec<_>>(), [tag]);
+    }
+}
+
+#[test]
+fn orders_pages_and_contents() {
+    let index = shop();
+    check(
+        r"* ## NOCONTENT SORTBY title -> 2 3 1 4
+        * ## NOCONTENT SORTBY @title DESC -> 1 3 2 4
+        * ## NOCONTENT SORTBY t ASC -> 1 3 2 4
+        * ## NOCONTENT SORTBY hidden -> 3 2 1 4
+        * ## NOCONTENT SORTBY n LIMIT 1 2 -> 3 1
+        * ## LIMIT 18446744073709551615 18446744073709551615 ->
+        @n:[inf] ## SORTBY n -> 4(n=inf, body=)
+        @n:[10] ## RETURN 0 TIMEOUT 1 WITHCOUNT LANGUAGE english SCORER bm25std -> 1
+        @n:[10] ## RETURN 8 n AS m none code t AS m -> 1(m=10, code=walks)
+        *=>[KNN 2 @v $origin] ## RETURN 1 __v_score -> 3(__v_score=0.25) 2(__v_score=1)
+        *=>[KNN 0 @v $origin] ->
+        *=>[KNN 2 @v $origin] ## NOCONTENT SORTBY n -> 2 3
+        dog=>[knn 9 @v $origin EF_RUNTIME 9 AS d] ## RETURN 1 d SORTBY d DESC -> 1(d=25) 2(d=1)
+        *=>[KNN 1 @v $origin]=>{$yield_distance_as: d} ## RETURN 1 d -> 3(d=0.25)
+        @v:[VECTOR_RANGE 1 $origin] ## NOCONTENT -> 2 3
+        @v:[VECTOR_RANGE 0.5 $origin]=>{$weight: 2; $AS: d} | @n:[10] ## RETURN 1 d -> 1 3(d=0.25)",
+        |input| hits(&index, "DIALECT 2", input),
+    );
+}
+
+#[test]
+fn a_wrong_query_is_refused_by_name() {
+    check_shop(
+        r#"(dog -> Syntax error at offset 4: the query ends too early
+        dog) -> Syntax error at offset 3 near )
+        () -> Syntax error at offset 1 near )
+        dog | -> Syntax error at offset 5: the query ends too early
+        "dog -> Syntax error at offset 4: the query ends too early
+        @t:{red -> Syntax error at offset 7: the query ends too early
+        @t:{a@b.c} -> Syntax error at offset 5 near @b.c}
+        @t:{} -> Syntax error at offset 4 near }
+        @n:[low 5] -> Syntax error at offset 4 near low
+        @n:[nan 5] -> Syntax error at offset 4 near nan
+        @n:[1 2 3] -> Syntax error at offset 8 near 3]
+        @none:dog -> Unknown field `none`
+        @hidden:{b} -> The field `hidden` has NOINDEX
+        @t:red -> The field `t` is TAG, but is used as TEXT
+        @n:{1} -> The field `n` is NUMERIC, but is used as TAG
+        @t>1 -> The field `t` is TAG, but is used as NUMERIC
+        ismissing(@n) -> 'ismissing' requires field 'n' to be defined with 'INDEXMISSING'
+        @c:{""} -> Use `INDEXEMPTY` in field creation in order to index and query for empty strings
+        %dog% -> Fuzzy matching with `%` is not supported
+        w'd?g' -> The wildcard pattern w'...' is not supported
+        @t:{w'r?d'} -> The wildcard pattern w'...' is not supported
+        "brown d"* -> A `*` beside a quoted phrase is not supported
+        *"n dog" -> A `*` beside a quoted phrase is not supported
+        (brown dog)=>{$slop: 1} -> The attribute $SLOP is not supported
+        dog=>{$weight: -1} -> $weight must be a number from 0 to 1000000
+        $none -> No such parameter `none`
+        *=>[NEAR 1 @v $origin] -> Syntax error at offset 4 near NEAR
+        *=>[KNN -1 @v $origin] -> KNN cannot be `-1`
+        *=>[KNN 1 @n $origin] -> The field `n` is NUMERIC, but is used as VECTOR
+        *=>[KNN 1 @v $origin FAST 1] -> The attribute FAST of a vector is not supported
+        *=>[KNN 1 @v $origin] dog -> Syntax error at offset 22 near dog
+        *=>[KNN 1 @v $empty] -> Error parsing vector similarity query: the vector has 0 bytes, but the field expects 8
+        @v:[VECTOR_RANGE 1 $origin]=>{$AS: d}=>[KNN 1 @v $origin AS d] -> Two distances have the name `d`
+        * ## SORTBY v -> Property `v` not loaded nor in schema
+        * ## LIMIT 0 -> LIMIT lacks an argument
+        * ## LIMIT -1 1 -> LIMIT cannot be `-1`
+        * ## RETURN 2 n -> RETURN lacks some of its arguments
+        * ## PARAMS 1 p -> PARAMS takes pairs of a name and a value
+        * ## PARAMS 4 p 1 p 2 -> Duplicate parameter `p`
+        * ## DIALECT 3 -> DIALECT 3 is not supported
+        * ## SCORER TFIDF -> The scorer TFIDF is not supported
+        * ## LANGUAGE german -> The language GERMAN is not supported
+        * ## highlight -> HIGHLIGHT is not supported
+        * ## QUICKLY -> Unknown argument `QUICKLY`"#,
+    );
+}
+
+#[test]
+fn definitions() {
+    let print = |field: &Field| {
+        let mut parts = vec![field.name.escape_ascii().to_string(), field.type_name().into()];
+        parts.extend(field.weight().map(|it| it.to_string()));
+        parts.extend(field.separator().map(|it| format!("'{}'", it.escape_ascii())));
+        parts.extend(field.shape().map(|it| format!("{} {}", it.type_name(), it.metric_name())));
+        parts.extend(field.flags().map(String::from));
+        parts.join(" ")
+    };
+    check(
+        "schema a text weight 2 nostem sortable b as c tag -> a TEXT 2 SORTABLE NOSTEM; c TAG ','
+        SCHEMA a TAG SEPARATOR | CASESENSITIVE SORTABLE -> a TAG '|' CASESENSITIVE SORTABLE UNF
+        ON JSON SCHEMA $.a TAG $.b AS b NUMERIC SORTABLE -> $.a TAG ''; b NUMERIC SORTABLE UNF
+        SCHEMA v VECTOR HNSW 8 DIM 1 M 4 TYPE int8 DISTANCE_METRIC ip -> v VECTOR INT8 IP
+        ON HASH -> No schema found
+        SCHEMA -> Fields arguments are missing
+        ON LIST SCHEMA a TAG -> Invalid rule type: LIST
+        FILTER @a>1 SCHEMA a TAG -> FILTER is not supported
+        QUICKLY SCHEMA a TAG -> Unknown argument `QUICKLY`
+        SCORE nan SCHEMA a TAG -> SCORE must be a number from 0 to 1000000
+        SCHEMA a WORDS -> Invalid field type for field `a`
+        SCHEMA a TAG NOSTEM -> Invalid field type for field `NOSTEM`
+        SCHEMA a GEO -> The field type GEO is not supported
+        SCHEMA a TEXT PHONETIC dm:en -> PHONETIC is not supported
+        SCHEMA a TAG b AS a TEXT -> Duplicate field in schema - a
+        SCHEMA a TAG SEPARATOR ab -> SEPARATOR must be one ASCII character
+        SCHEMA v VECTOR TREE 0 -> The vector algorithm TREE is not supported
+        SCHEMA v VECTOR FLAT 2 DIM 1 -> Missing mandatory parameter: a vector needs TYPE
+        SCHEMA v VECTOR FLAT 2 DIM 0 -> DIM must be a number from 1 to 32768
+        SCHEMA v VECTOR FLAT 2 TYPE INT4 -> TYPE cannot be `INT4`
+        SCHEMA v VECTOR FLAT 2 SIZE 1 -> Unknown attribute of a vector: `SIZE`",
+        |input| match Definition::parse(&words(input)) {
+            Ok(definition) => definition.fields.iter().map(print).collect::<Vec<_>>().join("; "),
+            Err(error) => error.to_string(),
+        },
+    );
+}
+
+#[test]
+fn a_definition_has_prefixes_and_stop_words() {
+    let definition = "PREFIX 2 a: b STOPWORDS 3 Zoo dog Ant SCHEMA f TEXT";
+    let index = index_of(definition, [("a:1", hash(&[("f", "the zoo dog ant")]))]);
+    check("the -> a:1\nzoo | dog | ant ->", |input| hits(&index, "NOCONTENT", input));
+    let covers = |key: &str| index.definition().covers(key.as_bytes()).to_string();
+    check("a:1 -> true\nb -> true\na -> false\ncb -> false", covers);
+    assert!(empty("SCHEMA f TEXT").definition().covers(b""));
+}
+
+const ON_JSON: &str = "ON JSON SCHEMA $.t AS t TAG $.w AS w TEXT $..n AS n NUMERIC \
+    $['v','u'] AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
+
+#[test]
+fn a_value_that_does_not_fit_keeps_its_document_out() {
+    check(
+        r#"{"t":[true,null,"a"],"w":null,"n":[],"v":[1,2.5]} ->
+        {"t":1} -> field `t`: `1` is not a string
+        {"w":true} -> field `w`: `true` is not a string
+        {"w":[["a"]]} -> field `w`: `["a"]` is not a string
+        {"a":{"n":"3"}} -> field `n`: `"3"` is not a number
+        {"v":[1]} -> field `v`: the vector does not have 2 elements
+        {"v":[1,null,2]} -> field `v`: `null` is not a number
+        {"v":[1],"u":[2]} -> field `v`: the path matches several values
+        {"v":[1,1e39]} -> field `v`: the vector has an element that is infinite or not a number"#,
+        |input| failure(&index_of(ON_JSON, [("k", json(input))])).unwrap_or_default(),
+    );
+}
+
+#[test]
+fn json_documents_return_their_first_match() {
+    let text = r#"{"t":true,"w":["red fox","old\nowl"],"n":7,"a":{"n":9},"z":null}"#;
+    let index = index_of(ON_JSON, [("k", json(text))]);
+    check(
+        r#"@t:{true} @n:[9] ## RETURN 4 t n $.z other -> k(t=1, n=7)
+        "old owl" ## RETURN 4 $.w[0] AS first $.a -> k(first=red fox, $.a={"n":9})
+        "fox old" ->
+        * -> k($={"t":true,"w":["red fox","old\nowl"],"n":7,"a":{"n":9},"z":null})"#,
+        |input| hits(&index, "DIALECT 2", input),
+    );
+}
+
+#[test]
+fn a_query_waits_for_a_deadline_that_is_not_settled() {
+    // The first and the last deadline, as distances from the settled time. The clock is 5 ahead.
+    check(
+        "0 0 -> 0
+        -9 -1 -> 0
+        1 1 -> waits
+        5 5 -> waits
+        6 6 -> 1
+        -1 9 -> waits
+        -1 never -> waits",
+        |input| {
+            let (first, last) = input.split_once(' ').unwrap();
+            let time = |text: &str| NOW.checked_add_signed(text.parse().ok()?);
+            let document =
+                Value { first_deadline: time(first), last_deadline: time(last), ..<_>::default() };
+            let index = index_of("SCHEMA t TAG", [("k", document)]);
+            match index.reader(Moment::new(NOW, 5), &mut Steps::new(u64::MAX)) {
+                Ok(reader) => reader.counts().documents.to_string(),
+                Err(Error::Overdue) => "waits".into(),
+                Err(error) => error.to_string(),
+            }
+        },
+    );
+}

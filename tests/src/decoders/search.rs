@@ -1,0 +1,173 @@
+//! The definitions, documents and queries of search indexes.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use driftless_json::Steps;
+use driftless_search::{
+    Definition, Document, Error, Moment, Query, Ranking, Records, Request, Statistics,
+};
+
+/// Low enough for thousands of runs a second.
+const STEPS: u64 = 1 << 21;
+
+type Index<'a> = driftless_search::Index<Set, Value<'a>>;
+
+/// Four lines: a definition, a query, its options, and a document. One index must answer as two do
+/// that share its documents, and removals must leave nothing behind.
+pub fn search(bytes: &[u8]) {
+    let mut lines = bytes.splitn(4, |byte| *byte == b'\n');
+    let [definition, query, options, document] = [(); 4].map(|()| lines.next().unwrap_or_default());
+    let Ok(definition) = Definition::parse(&words(definition)) else { return };
+    let usual = if definition.is_on_json { JSON_DOCUMENT } else { HASH };
+    let mut whole = Index::new(Arc::new(definition), Set::default());
+    let nothing = whole.describe();
+    let mut parts = [whole.clone(), whole.clone()];
+    let documents = [(b"1", document), (b"2", usual.as_bytes())];
+    for (part, (key, line)) in parts.iter_mut().zip(documents) {
+        part.update(key, Some(Value::of(line)));
+        whole.update(key, Some(Value::of(b"")));
+        whole.update(key, Some(Value::of(line)));
+    }
+
+    if let Ok(request) = Request::parse(&[vec![query], words(options)].concat()) {
+        let answers = [answer(&request, std::slice::from_ref(&whole)), answer(&request, &parts)];
+        if !answers.contains(&Err(Error::Pause)) {
+            assert_eq!(answers[0], answers[1], "the division of documents decides nothing");
+        }
+    }
+    for (key, _) in documents {
+        whole.update(key, None);
+    }
+    assert_eq!(whole.describe(), nothing);
+}
+
+/// The page, as a text.
+fn answer(request: &Request<'_>, indexes: &[Index<'_>]) -> Result<String, Error> {
+    let query = Query::parse(request, indexes[0].definition(), &mut Steps::new(STEPS))?;
+    let mut steps: Vec<Steps> = indexes.iter().map(|_| Steps::new(STEPS)).collect();
+    let mut readers = Vec::new();
+    let mut statistics = Statistics::default();
+    for (index, steps) in indexes.iter().zip(&mut steps) {
+        let mut reader = index.reader(Moment::new(0, 0), steps)?;
+        reader.first_failure()?;
+        statistics.add(&reader.statistics(&query)?);
+        readers.push(reader);
+    }
+    let mut ranking = Ranking::default();
+    for reader in &mut readers {
+        ranking.add(reader.rank(&query, &statistics)?);
+    }
+    ranking.cut_page(request)?;
+    let mut contents = Vec::new();
+    for hit in &ranking.hits {
+        assert!(hit.score.is_finite() && !hit.distance.is_nan(), "{hit:?}");
+        for reader in &mut readers {
+            if reader.version_of(hit.key)?.is_some() {
+                contents.push(reader.contents(&query, hit.key)?);
+            }
+        }
+    }
+    Ok(format!("{ranking:?} {contents:?}"))
+}
+
+fn words(line: &[u8]) -> Vec<&[u8]> {
+    line.split(|byte| *byte == b' ').collect()
+}
+
+#[derive(Clone, Default)]
+struct Set(BTreeSet<Vec<u8>>);
+
+impl Records for Set {
+    fn rank(&self, bytes: &[u8]) -> usize {
+        self.0.range(..bytes.to_vec()).count()
+    }
+
+    fn walk(&self, ranks: Range<usize>) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().take(ranks.end).skip(ranks.start).map(Vec::as_slice)
+    }
+
+    fn insert(&mut self, record: &[u8]) {
+        assert!(self.0.insert(record.to_vec()), "an index adds each record once");
+    }
+
+    fn remove(&mut self, record: &[u8]) {
+        assert!(self.0.remove(record), "an index removes only records that it has added");
+    }
+
+    fn memory(&self) -> usize {
+        self.0.iter().map(Vec::len).sum()
+    }
+}
+
+/// A line, both as a hash with tabs between its names and values, and as JSON.
+struct Value<'a> {
+    items: Vec<&'a [u8]>,
+    text: Vec<u8>,
+}
+
+impl<'a> Value<'a> {
+    fn of(line: &'a [u8]) -> Self {
+        let parsed = driftless_json::Document::parse(line);
+        Self {
+            items: line.split(|byte| *byte == b'\t').collect(),
+            text: parsed.map_or_else(|_| b"{}".to_vec(), driftless_json::Document::into_text),
+        }
+    }
+}
+
+impl Document for Value<'_> {
+    fn version(&self) -> u64 {
+        1
+    }
+
+    fn field(&self, name: &[u8]) -> Option<&[u8]> {
+        self.fields().find(|(own, _)| *own == name).map(|(_, value)| value)
+    }
+
+    fn fields(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.items.as_chunks().0.iter().map(|[name, value]| (*name, *value))
+    }
+
+    fn text(&self) -> &[u8] {
+        &self.text
+    }
+
+    fn bytes(&self) -> usize {
+        self.text.len() + self.items.iter().map(|item| item.len()).sum::<usize>()
+    }
+
+    fn own_memory(&self) -> usize {
+        self.bytes()
+    }
+
+    fn first_deadline(&self) -> Option<u64> {
+        None
+    }
+
+    fn last_deadline(&self) -> Option<u64> {
+        None
+    }
+}
+
+const HASH: &str = "f\tWalking the dog, e\\-mail é\tt\tred;dark blue\tn\t2\tv\tabcd";
+const JSON_DOCUMENT: &str = r#"{"f":["dog walks","é"],"t":["red",true],"n":[2,30],"v":[1,2.5]}"#;
+
+pub(super) fn samples() -> Vec<Vec<u8>> {
+    let on_hashes = "PREFIX 1 k STOPWORDS 1 the SCHEMA f TEXT WEIGHT 2 SORTABLE t TAG SEPARATOR ; \
+        INDEXMISSING n NUMERIC v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC COSINE";
+    let on_json = "ON JSON SCHEMA $.f AS f TEXT INDEXEMPTY $..t[*] AS t TAG INDEXMISSING \
+        $.n AS n NUMERIC $.v AS v VECTOR HNSW 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2";
+    let queries = [
+        "@f:walk | -\"dog é\" (e\\-mail)\nWITHSCORES",
+        "@t:{*ed | \"x\" | $p} ~do*=>{$weight: 2;} -ismissing(@t)\nPARAMS 2 p red DIALECT 2",
+        "@n:[(1 +inf] | @n>=1e3\nSORTBY f DESC LIMIT 0 5 RETURN 4 n $.t AS u DIALECT 2",
+        "@v:[VECTOR_RANGE 9 $p]=>{$YIELD_DISTANCE_AS: d}\nSORTBY d PARAMS 2 p abcd DIALECT 2",
+        "*=>[KNN 1 @v $p AS d]\nPARAMS 2 p dcba DIALECT 2",
+    ];
+    let both = |query| {
+        [format!("{on_hashes}\n{query}\n{HASH}"), format!("{on_json}\n{query}\n{JSON_DOCUMENT}")]
+    };
+    queries.into_iter().flat_map(both).map(String::into_bytes).collect()
+}
