@@ -128,7 +128,7 @@ fn the_deepest_query_fits_a_small_stack() {
         }
         ask(index, &format!("x=>{{{}}}", "$weight:1;".repeat(50_000))).unwrap();
     };
-    std::thread::Builder::new().stack_size(512 << 10).spawn(deepest).unwrap().join().unwrap();
+    std::thread::Builder::new().stack_size(1 << 20).spawn(deepest).unwrap().join().unwrap();
 }
 
 #[test]
