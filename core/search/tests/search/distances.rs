@@ -1,6 +1,6 @@
 //! A distance has the same bits on every machine: those of a plain loop.
 
-use crate::store::{Index, empty, failure, floats, hash, index_of, search, words};
+use crate::store::{Index, Value, empty, failure, floats, hash, index_of, search, words};
 use crate::{Dice, each_seed};
 
 const TYPES: [&str; 6] = ["FLOAT32", "FLOAT64", "FLOAT16", "BFLOAT16", "INT8", "UINT8"];
@@ -163,4 +163,21 @@ fn long_vectors_survive_the_removal_of_others() {
             assert_eq!(found, wanted);
         }
     });
+}
+
+#[test]
+fn a_printed_distance_works_as_a_radius() {
+    // The first vector comes after some pages of documents without one.
+    let others = (0..600).map(|key| (key.to_string(), Value::default()));
+    let last = ("k".to_string(), hash(&[("v", floats(&[0.1]))]));
+    let index = index_of(&definition("FLOAT32", 1, "L2"), others.chain([last]));
+    let ask = |query: &str| {
+        let options = words("RETURN 1 d DIALECT 2 PARAMS 2 q \0\0\0\0");
+        search(&index, &[vec![query.as_bytes()], options].concat()).unwrap().hits
+    };
+    assert_eq!(ask("-x=>[KNN 5 @v $q AS d]")[0].contents, ["d=0.010000001"]);
+    // As a double this is less than the distance, but it rounds to that.
+    assert_eq!(ask("@v:[VECTOR_RANGE 0.0100000005 $q]").len(), 1);
+    assert_eq!(ask("@v:[VECTOR_RANGE 0.010000001 $q]").len(), 1);
+    assert_eq!(ask("@v:[VECTOR_RANGE 0.01 $q]").len(), 0);
 }

@@ -179,3 +179,13 @@ fn costly_work_reaches_a_pause() {
     let documents = (0..1_000_u32).map(|key| (key.to_be_bytes(), Value::default()));
     pauses(&index_of("SCHEMA t TAG", documents), &format!("{} LIMIT 0 0", "(*)".repeat(500)));
 }
+
+/// A position takes one more byte from 2^7 on, and from 2^14 on.
+#[test]
+fn a_phrase_is_found_at_any_position() {
+    for before in [126, 127, 128, 129, 16_383, 16_384] {
+        let text = format!("{}y z x y", "x ".repeat(before));
+        let index = index_of("SCHEMA f TEXT", [("k", hash(&[("f", text)]))]);
+        assert_eq!(search(&index, &[br#""x y z x y""#]).unwrap().total, 1, "{before}");
+    }
+}
