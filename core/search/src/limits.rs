@@ -18,7 +18,7 @@ pub const SORTED_BYTES_MAX: usize = 1 << 10;
 /// The bytes of a query with its options, and those of its text with each parameter as often as it
 /// is used. It is enough for a list of 20,000 UUIDs.
 pub const QUERY_BYTES_MAX: usize = 1 << 20;
-/// How many groups, negations and fields may lie inside each other. The parser recurses.
+/// How many parentheses, negations and fields may lie inside each other. The parser recurses.
 pub const DEPTH_MAX: usize = 128;
 /// The words and tags of a query that have a `*`. Each may walk all words of its fields.
 pub const WILDCARDS_MAX: usize = 64;

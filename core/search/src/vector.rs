@@ -1,6 +1,6 @@
 //! Vectors and their distances.
 //!
-//! **Invariant: a distance has the same bits on every machine.** Its terms go into [`LANES`] sums
+//! **Invariant: a distance has the same bits on every machine.** Its terms go into [`SUMS`] sums
 //! in a fixed order. So the compiler may use vector instructions of any width, and Rust never fuses
 //! a multiplication with an addition.
 
@@ -13,7 +13,7 @@ use crate::limits::{DIMENSIONS_MAX, LISTED_MAX};
 use crate::words::{Words, keyword};
 
 /// The sums that grow side by side. With fewer, each addition would wait for the one before it.
-const LANES: usize = 16;
+const SUMS: usize = 16;
 
 /// The options of a vector field.
 #[derive(Clone, Debug)]
@@ -254,12 +254,12 @@ fn sum<T: Float, const N: usize>(
     term: impl Fn([u8; N], [u8; N]) -> T,
 ) -> T {
     assert_eq!(one.len(), other.len(), "both vectors have the shape of their field");
-    let (one, one_rest) = one.as_chunks::<N>().0.as_chunks::<LANES>();
-    let (other, other_rest) = other.as_chunks::<N>().0.as_chunks::<LANES>();
-    let mut sums = [T::from(0); LANES];
+    let (one, one_rest) = one.as_chunks::<N>().0.as_chunks::<SUMS>();
+    let (other, other_rest) = other.as_chunks::<N>().0.as_chunks::<SUMS>();
+    let mut sums = [T::from(0); SUMS];
     for (a, b) in one.iter().zip(other) {
-        for lane in 0..LANES {
-            sums[lane] = sums[lane] + term(a[lane], b[lane]);
+        for at in 0..SUMS {
+            sums[at] = sums[at] + term(a[at], b[at]);
         }
     }
     let rest = one_rest.iter().zip(other_rest).map(|(a, b)| term(*a, *b));

@@ -13,7 +13,7 @@ use crate::limits::HITS_MAX;
 use crate::query::{Knn, Node, Probe, Query, SortBy};
 use crate::ranking::{Hit, Ranking, Statistics, check_hits, keep_first, order_of};
 
-/// The steps for ranking a document, whose entry is seldom in a cache.
+/// The steps for ranking a document, whose entry is rarely in a cache.
 const HIT_STEPS: usize = 4 * VISIT_STEPS;
 /// A list of the best grows by at least this many between two selections.
 const SPARE: usize = 32;

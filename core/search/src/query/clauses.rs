@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::analysis::fold_tag;
-use crate::error::{Error, invalid, quoted};
+use crate::error::{Error, invalid, quoted, unsupported};
 use crate::field::FieldId;
 use crate::index::ordered;
 use crate::query::parser::{Parsed, Parser, Stars, join};
@@ -42,6 +42,11 @@ impl<'p> Parser<'p> {
         fields.sort_unstable();
         fields.dedup();
         fields.iter().try_for_each(|id| self.check_type(*id, "TEXT"))?;
+        let after_star = self.rest.trim_start().strip_prefix('*');
+        if after_star.is_some_and(|rest| !rest.starts_with(|it| it == '$' || text::begins_word(it)))
+        {
+            return Err(unsupported("A lone `*` in a field"));
+        }
         self.operand(&fields.into())
     }
 
@@ -114,12 +119,13 @@ impl<'p> Parser<'p> {
         Ok(Term { text, matching })
     }
 
-    /// A tag without quotes. It may have spaces, and the punctuation of a number.
+    /// A tag without quotes. It may have spaces, the punctuation of a number, and the backtick, which
+    /// libraries do not escape.
     fn bare_tag(&mut self) -> Result<Cow<'p, str>, Error> {
         self.peek();
         let mut is_escaped = false;
         let end = self.rest.find(|letter: char| {
-            let is_syntax = letter.is_ascii_punctuation() && !"\\_-.".contains(letter);
+            let is_syntax = letter.is_ascii_punctuation() && !"\\_-.`".contains(letter);
             let ends = is_syntax && !is_escaped;
             is_escaped = letter == '\\' && !is_escaped;
             ends

@@ -87,7 +87,7 @@ pub(super) fn parse<'a>(
 
 /// The grammar.
 impl<'p> Parser<'p> {
-    /// All up to the end of the present group.
+    /// All up to the end of the present parentheses.
     fn expression(&mut self, fields: &Fields) -> Parsed {
         if self.is_modern() {
             self.any_of(|it| it.all_of(Self::has_part, |it| it.part(fields)))
@@ -202,13 +202,13 @@ impl<'p> Parser<'p> {
         self.request.dialect >= 2
     }
 
-    /// Skips punctuation without a meaning. Returns whether a further part of the group follows.
+    /// Skips punctuation without a meaning. Returns whether a further part follows.
     fn has_part(&mut self) -> bool {
         loop {
             let Some(next) = self.peek().filter(|_| !self.rest.starts_with("=>")) else {
                 return false;
             };
-            if SYNTAX.contains(next) || text::begins_word(next) {
+            if SYNTAX.contains(next) || text::begins_word(next) || self.has_single_quotes() {
                 return next != ')' && next != '|';
             }
             self.rest = &self.rest[next.len_utf8()..];

@@ -1,8 +1,9 @@
 //! Words and phrases.
 //!
 //! An escaped separator has two meanings. A document with `e\-mail` has the one word `e-mail`, and
-//! one with `a.b` has two words. Libraries escape in queries whatever their documents have. So
-//! `a\.b` finds both the word and the phrase of its parts.
+//! one with `x.y` has two words. Libraries escape in queries whatever their documents have. So
+//! `x\.y` finds both the word and the phrase of its parts. But no part stands for the whole, if the
+//! others are stop words: LangGraph would take the namespace `users` for `users\.will`.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -47,6 +48,8 @@ impl<'p> Parser<'p> {
             return self.empty_text(fields).map(Some);
         }
         let stars = Stars { before, after: self.take_adjacent("*") };
+        // An apostrophe begins no phrase.
+        self.take_adjacent("'");
         let is_plain = self.wildcard(stars)?.is_none();
         let mut node = self.either_meaning(&[text::fold(&word)], stars, fields);
         if let Some(Node::Phrase(phrase)) = &mut node
@@ -58,20 +61,27 @@ impl<'p> Parser<'p> {
         Ok(node)
     }
 
-    /// The text between double quotes, if they follow. It still has its backslashes.
+    /// Whether a text in single quotes follows, which only dialect 2 has.
+    pub(super) fn has_single_quotes(&self) -> bool {
+        self.is_modern() && self.rest.strip_prefix('\'').is_some_and(|rest| rest.contains('\''))
+    }
+
+    /// The text between quotes, if they follow. It still has its backslashes.
     pub(super) fn quoted(&mut self) -> Result<Option<&'p str>, Error> {
-        if !self.take("\"") {
+        self.peek();
+        let quote = if self.has_single_quotes() { "'" } else { "\"" };
+        if !self.take(quote) {
             return Ok(None);
         }
         let mut is_escaped = false;
         let end = self.rest.find(|letter| {
-            let ends = letter == '"' && !is_escaped;
+            let ends = quote.starts_with(letter) && !is_escaped;
             is_escaped = letter == '\\' && !is_escaped;
             ends
         });
         let (quoted, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest;
-        self.expect("\"").map(|()| Some(quoted))
+        self.expect(quote).map(|()| Some(quoted))
     }
 
     pub(super) fn refuse_pattern(&mut self) -> Result<(), Error> {
@@ -92,7 +102,8 @@ impl<'p> Parser<'p> {
         let parts = whole.iter().flat_map(|word| word.split(text::is_separator));
         let parts: Vec<&str> = parts.collect();
         let mut meanings = vec![self.terms(&whole, stars)];
-        meanings.extend((parts != whole).then(|| self.terms(&parts, stars)));
+        let split = (parts != whole).then(|| self.terms(&parts, stars));
+        meanings.extend(split.filter(|terms| terms.len() > 1));
         meanings.retain(|terms| !terms.is_empty());
         let phrase = |terms| Node::Phrase(Phrase { fields: fields.clone(), terms });
         join(meanings.into_iter().map(phrase).collect(), Node::Or)

@@ -379,3 +379,25 @@ fn a_query_waits_for_a_deadline_that_is_not_settled() {
         },
     );
 }
+
+#[test]
+fn escapes_and_quotes_find_no_other_namespace() {
+    let document = |(key, text): (&'static str, &str)| (key, hash(&[("f", text), ("t", text)]));
+    let texts =
+        [("one", "users"), ("escaped", r"users\.will"), ("two", "users.bob"), ("tick", "e`f")];
+    let index = index_of("SCHEMA f TEXT t TAG", texts.map(document));
+    check(
+        r#"@f:users\.will -> escaped
+        @f:("users\.will") -> escaped
+        @f:("users\.bob") -> two
+        @f:a\.users ->
+        @f:users\.\-* ->
+        'users bob' -> two
+        'bob users' ->
+        users' bob' -> two
+        @t:{e`f} -> tick
+        @t:{'users.bob'} -> two
+        @f:* -> A lone `*` in a field is not supported"#,
+        |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
