@@ -67,6 +67,8 @@ fn each_planted_bug_is_caught_by_its_story() {
 #[test]
 fn each_planted_bug_of_consensus_has_a_story() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    // Stories can plant only a `Bug`. The simulator's tests require a finding for each `Flaw`.
+    let flaws = fs::read_to_string(source.join("config/flaw.rs")).expect("source is text");
     let files = fs::read_dir(source.join("raft")).expect("this module has files");
     let paths = files.map(|file| file.expect("directories can be read").path());
     for path in paths.filter(|path| path.is_file()).chain([source.join("quorum.rs")]) {
@@ -80,7 +82,8 @@ fn each_planted_bug_of_consensus_has_a_story() {
             };
             let mut caught = CAUGHT_BY.iter().map(|(bug, _)| bug).chain(&CAUGHT_BY_SCENARIOS);
             let has_story = caught.any(|bug| Some(format!("{bug:?}").as_str()) == name);
-            assert!(has_story, "no story for {name:?}");
+            let is_flaw = name.is_some_and(|name| flaws.contains(&format!("    {name},\n")));
+            assert!(has_story || is_flaw, "no story for {name:?}");
         }
     }
 }
