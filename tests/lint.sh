@@ -47,6 +47,11 @@ lint shellcheck tests/redis_server.sh
 lint ruff check --no-cache tests/redis_server
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/redis_server/{compare,times}.py
 lint shellcheck node/packaging/redis/{docker-entrypoint.sh,redis-server}
+lint shellcheck tests/search_libraries.sh
+lint ruff check --no-cache tests/search_libraries
+# The libraries under test are not installed here.
+PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null --ignore-missing-imports \
+    --allow-subclassing-any --untyped-calls-exclude redis tests/search_libraries
 lint ruff check --no-cache tests/guide
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
 lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/boot.sh

@@ -51,8 +51,13 @@ jobs:
         run: |
           cargo run --locked --release -p driftless-tests -- catch-up restart wipe --size-mb 800
           cargo run --locked --release -p driftless-tests -- catch-up far
+      - name: Run the libraries for search through a failover
+        if: ${{ !cancelled() }}
+        run: tests/search_libraries.sh
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
           name: logs
-          path: /tmp/driftless-test-*.logs
+          path: |
+            /tmp/driftless-test-*.logs
+            /tmp/driftless-search-*/*.log
