@@ -78,12 +78,13 @@ class Cluster:
             assert self._processes[host].poll() is None, f"the node at {host} has ended"
             try:
                 with Redis.from_url(self.url(host)) as client:
-                    return client.dbsize() >= 0
+                    client.dbsize()
+                    return True
             except RedisError:
                 return False
 
         until("all nodes serve", lambda: all(map(serves, self.hosts)))
 
     def _run(self, *words: str) -> None:
-        command = [self._program, *words]
+        command = [str(self._program), *words]
         subprocess.run(command, cwd=self._folder, check=True, stdout=subprocess.DEVNULL)

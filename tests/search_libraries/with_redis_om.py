@@ -39,7 +39,7 @@ def migrate() -> None:
 
 
 def person_model(place: Place, base: Any) -> Any:
-    class Person(base, index=True):
+    class Person(base, index=True):  # type: ignore[call-arg]
         name: str = Field(index=True)
         email: str = Field(index=True)
         age: int = Field(index=True, sortable=True)
@@ -100,7 +100,7 @@ def json_model(place: Place) -> None:
 
 
 def nested_model(place: Place) -> None:
-    class Address(EmbeddedJsonModel, index=True):
+    class Address(EmbeddedJsonModel, index=True):  # type: ignore[call-arg]
         city: str = Field(index=True)
 
         # It asks its own connection whether the server has JSON.
@@ -108,7 +108,7 @@ def nested_model(place: Place) -> None:
             database = get_redis_connection(url=place.url)
             embedded = True
 
-    class Shop(JsonModel, index=True):
+    class Shop(JsonModel, index=True):  # type: ignore[call-arg]
         name: str
         address: Address
         goods: list[str] = Field(index=True)
@@ -129,7 +129,7 @@ def nested_model(place: Place) -> None:
         shop(name=name, address=Address(city=city), since=since, **fields).save()
     same(names(shop.find(shop.address.city == "York").all()), ["tea bread"])
     same(names(shop.find(shop.goods << ["cups"]).all()), ["tea cups"])
-    same(names(shop.find(shop.is_open == True).all()), ["tea bread"])  # noqa: E712
+    same(names(shop.find(shop.is_open == True).all()), ["tea bread"])
     same(names(shop.find(shop.since < datetime(2000, 1, 1, tzinfo=UTC)).all()), ["tea cups"])
     cities = shop.find().sort_by("since").values("address__city").all()
     same(cities, [{"address__city": "New York"}, {"address__city": "York"}])
@@ -139,7 +139,7 @@ def nested_model(place: Place) -> None:
 
 
 async def async_model(place: Place) -> None:
-    class Pet(aredis_om.JsonModel, index=True):
+    class Pet(aredis_om.JsonModel, index=True):  # type: ignore[call-arg]
         name: str = aredis_om.Field(index=True)
         age: int = aredis_om.Field(index=True, sortable=True)
 
