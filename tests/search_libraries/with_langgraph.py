@@ -182,6 +182,7 @@ def nested_namespaces(place: Place) -> None:
             same(namespaces(items.search(namespace, limit=99)), below(namespace))
             same(namespaces(items.search(namespace, query="new", limit=99)), below(namespace))
         same(namespaces(items.search((), limit=99)), sorted(NAMESPACES))
+        same(namespaces(items.search((), query="new", limit=99)), sorted(NAMESPACES))
         same(items.list_namespaces(prefix=("users",)), below(("users",)))
         same(items.list_namespaces(prefix=("users", "bob"), max_depth=2), [("users", "bob")])
         same(items.list_namespaces(suffix=("bob", "notes")), [("users", "bob", "notes")])
