@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::analysis::fold_tag;
-use crate::error::{Error, invalid, quoted, unsupported};
+use crate::error::{Error, invalid, quoted};
 use crate::field::FieldId;
 use crate::index::ordered;
 use crate::query::parser::{Parsed, Parser, Stars, join};
@@ -42,11 +42,6 @@ impl<'p> Parser<'p> {
         fields.sort_unstable();
         fields.dedup();
         fields.iter().try_for_each(|id| self.check_type(*id, "TEXT"))?;
-        let after_star = self.rest.trim_start().strip_prefix('*');
-        if after_star.is_some_and(|rest| !rest.starts_with(|it| it == '$' || text::begins_word(it)))
-        {
-            return Err(unsupported("A lone `*` in a field"));
-        }
         self.operand(&fields.into())
     }
 

@@ -397,7 +397,7 @@ fn escapes_and_quotes_find_no_other_namespace() {
         users' bob' -> two
         @t:{e`f} -> tick
         @t:{'users.bob'} -> two
-        @f:* -> A lone `*` in a field is not supported"#,
+        @f:* -> escaped one tick two"#,
         |input| hits(&index, "NOCONTENT DIALECT 2", input),
     );
 }
