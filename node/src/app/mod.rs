@@ -121,7 +121,7 @@ enum Command {
     /// Check ports on behalf of `apply`
     #[command(hide = true)]
     CheckPorts(apply::CheckPorts),
-    /// Begin a cluster whose founders wait with --founding explicit; takes the settings of `serve`
+    /// Create a cluster of nodes started with --founding explicit; takes the settings of `serve`
     Found(found::Found),
     /// Show and check settings without a node
     Config {
@@ -142,7 +142,7 @@ enum Command {
     /// Show and change the members of a cluster, and its replication factor
     #[command(disable_help_flag = true)]
     Ring(ring::Ring),
-    /// Send commands to a node: one, those of a file, or at a prompt
+    /// Run a command, a file of commands or a prompt; --save takes a backup
     #[command(disable_help_flag = true)]
     Cli(Box<cli::Cli>),
     /// Send commands with the flags, the output and the exit codes of redis-cli
@@ -153,7 +153,7 @@ enum Command {
     },
     /// Write a backup from the data directories of stopped nodes, without a cluster
     Export(export::Export),
-    /// Bring back the keys of an earlier time, while all nodes run
+    /// Bring back the keys of an earlier time, without stopping the cluster
     #[command(disable_help_flag = true)]
     Restore(Box<restore::Restore>),
     /// Copy the keys of a running Redis, Valkey or Redis Cluster, and keep applying its writes

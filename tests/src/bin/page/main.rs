@@ -111,7 +111,7 @@ fn broken_then_healed(browser: &Browser, cluster: &mut Cluster, pictures: &Path)
         .map((row) => getComputedStyle(row).backgroundColor)).size";
     assert_eq!(browser.run(grounds), 2, "the row of a dead node stands out");
     outages::a_dead_node_has_a_red_dot(browser);
-    browser.until_text("#backup-folders", |text| text.ends_with("Without node-3 (dead)."));
+    browser.until_text("#backup-folders", |text| text.ends_with("No data from node-3 (dead)."));
     tabs::pictures_in_both_widths(browser, pictures, "one-dead");
     browser.prefer("dark");
     browser.picture(pictures, "one-dead-dark");

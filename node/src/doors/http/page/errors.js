@@ -47,7 +47,7 @@ export class RecentErrors {
   #draw({ errors, missing }) {
     this.#hasFailed = false;
     const lacking = () => without(missing, this.#state);
-    const method = "One row for each command and error code, with its last text. A command that was unknown or refused has no name.";
+    const method = "One row for each command and error code, with its last text. The command column is empty for unknown or refused commands.";
     fill("#errors", ...errors.length ? [table(COLUMNS, errors), remark(method)] : [remark("No errors.")], lacking());
     const newest = errors.filter((kind) => kind.age_ms <= LATELY_MS).slice(0, NEWEST);
     find("#newest-errors").hidden = !newest.length;

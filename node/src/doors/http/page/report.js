@@ -56,5 +56,5 @@ export function without(missing, state) {
     if (node?.ports.http === 0) return `${name} (no HTTP port)`;
     return node?.stats && node.stats.version !== state?.version ? `${name} (version ${node.stats.version})` : `${name} (no answer)`;
   };
-  return missing.length ? Object.assign(remark(`Without ${missing.map(described).join(", ")}.`), { className: "warn" }) : "";
+  return missing.length ? Object.assign(remark(`No data from ${missing.map(described).join(", ")}.`), { className: "warn" }) : "";
 }
