@@ -63,6 +63,7 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     extra.reads_files = true;
     extra.shares_from = Some(SHARES_FROM);
     extra.shortest_lease = Some(Span::millis(extras.shortest_lease_ms));
+    extra.ordered_keyspaces = extras.ordered_keyspaces;
     extra
 }
 

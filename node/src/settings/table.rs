@@ -10,6 +10,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Fsync, Timing};
 use driftless_core::extra::PubSubScope;
+use driftless_core::placement::KeyspaceSet;
 use driftless_core::placement::{SLOTS, WEIGHT_MAX};
 use driftless_core::ring::{self, MOST_COPIES, NodeRole};
 use driftless_core::room::Policy;
@@ -409,6 +410,10 @@ Extras {
     /// Keep the order of a connection's commands across partitions; this slows down pipelines
     ordered_pipelines: bool = false,
         env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";
+    /// Consensus keyspaces whose key names this node keeps in order, so that a page of KEYRANGE
+    /// costs only its own keys. This takes memory, and slows down the creation of keys
+    ordered_keyspaces: KeyspaceSet = KeyspaceSet::default() => "none",
+        env "DRIFTLESS_ORDERED_KEYSPACES", value "0-15";
     /// Whose keyspace notifications and subscribers the cluster-port shows: all, or own for those
     /// of this node, as in Redis Cluster
     cluster_pubsub: PubSubScope = PubSubScope::All,

@@ -338,6 +338,17 @@ impl TryFrom<String> for EventualKeyspaces {
     }
 }
 
+/// Some of the keyspaces 0 to 15, written as [`Keyspaces`] are.
+impl Value for KeyspaceSet {
+    fn read(text: &str) -> Result<Self, String> {
+        read_keyspaces(text, 0)
+    }
+
+    fn show(&self) -> String {
+        show_keyspaces(*self)
+    }
+}
+
 /// Reads keyspaces from `least` on.
 fn read_keyspaces(text: &str, least: u8) -> Result<KeyspaceSet, String> {
     let wrong = || format!("{text:?} is not a range of keyspaces from {least} to 15");

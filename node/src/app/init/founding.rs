@@ -22,8 +22,10 @@ use crate::app::secure::Secure;
 pub(crate) const APPLICATION_USER: &str = "app";
 /// `-@dangerous` would also take `INFO` and `KEYS`, which job queues need. They find their workers
 /// by `CLIENT LIST`, and clients of Sentinel and Redis Cluster ask for roles and replicas.
+/// Libraries for search look for their modules in `MODULE LIST`.
 const APPLICATION_RULES: &str = "on ~* &* +@all -@admin -flushall -flushdb -swapdb -script|flush \
-    -function|flush -function|restore +client|list +role +cluster|replicas +cluster|slaves";
+    -function|flush -function|restore +client|list +role +cluster|replicas +cluster|slaves \
+    +module|list";
 /// Shows that the cluster exists. A second founding would hide missing volumes behind an empty one.
 pub(crate) const DONE: &str = "founded";
 /// Outlasts that mark. So it tells a folder whose operator begins anew from one that never began.
