@@ -16,6 +16,8 @@ pub mod events;
 pub mod gossip;
 pub mod history;
 pub mod inbox;
+#[doc(hidden)]
+pub mod indexes;
 pub mod link;
 pub mod local_client;
 pub mod log;

@@ -29,6 +29,27 @@ pub struct Report {
     /// of them since its start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unheard_nodes: Vec<u32>,
+    /// The search indexes, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<IndexFacts>,
+}
+
+/// A search index, over the replicas of a node or of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct IndexFacts {
+    /// Its name. One with control characters, a backslash or invalid UTF-8 has escapes like `\xff`.
+    pub name: String,
+    /// `ready`, `building` or `out-of-memory`: the worst state among the replicas.
+    pub state: String,
+    /// How much of it the slowest replica has built.
+    pub percent: u8,
+    /// The keys that queries can find, as the leaders count them.
+    pub documents: u64,
+    /// The keys that it leaves out, because a value does not fit its field.
+    pub failures: u64,
+    /// Bytes of memory in all replicas.
+    pub memory_bytes: u64,
 }
 
 /// A `FLUSHALL` or `FLUSHDB` that a client has sent.

@@ -13,6 +13,7 @@ mod eventual;
 mod feeds;
 mod footprints;
 mod health;
+pub(crate) mod indexes;
 mod loading;
 mod machine_zone;
 mod names;
@@ -81,6 +82,7 @@ pub struct NodeStatus {
     pub(crate) footprints: footprints::Footprints,
     pub(crate) loading: Loading,
     pub(crate) module_keys: types::ModuleKeys,
+    pub(crate) indexes: indexes::Indexes,
     pub(crate) recent_errors: recent_errors::RecentErrors,
     pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
@@ -246,6 +248,7 @@ impl NodeStatus {
             commands: Mutex::default(),
             across: Mutex::default(),
             module_keys: types::ModuleKeys::default(),
+            indexes: indexes::Indexes::default(),
             members: Mutex::default(),
             hosts: Mutex::default(),
             events: recent_events::RecentEvents::default(),
@@ -316,6 +319,7 @@ impl NodeStatus {
         self.crossings.update(id, engine);
         self.catch_up.update(id, engine);
         self.module_keys.update(id, engine);
+        self.indexes.update(id, engine);
         let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))

@@ -82,7 +82,7 @@ fn export(Export { directories, output, until }: &Export) -> Result<bool, Failur
             writer.ring_setting(&name, &value).map_err(failed)?;
         }
     }
-    // Each consensus partition has the functions and settings. Only the first has the users.
+    // Each consensus partition has the functions, settings and indexes. The first adds the users.
     let keeper = sources.choices().iter().find(|it| !it.sources.is_empty()).map(|it| it.partition);
     let gaps = each_store(&sources, |partition, store, now| {
         writer.put_keys(store, now, store.skew()).map_err(failed)?;

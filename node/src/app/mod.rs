@@ -26,6 +26,7 @@ mod health;
 mod help;
 mod hint;
 mod http;
+mod indexes;
 mod init;
 mod interactive;
 mod local;

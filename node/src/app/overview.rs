@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use driftless::calendar;
 use driftless::overview::{
-    EventualNodeFacts, EventualOverview, FlushFacts, NodeDetails, NodeOverview, Overview, Report,
+    EventualNodeFacts, EventualOverview, FlushFacts, IndexFacts, NodeDetails, NodeOverview,
+    Overview, Report,
 };
 use driftless_core::WallTime;
 
@@ -121,6 +122,10 @@ fn show(report: &Report, output: &Output) {
     if let Some(eventual) = &overview.eventual {
         show_eventual(eventual, nodes);
     }
+    if !report.indexes.is_empty() {
+        let rows: Vec<_> = report.indexes.iter().map(index_row).collect();
+        say!("{}", status::table(&INDEX_HEADINGS, &rows));
+    }
     nodes.iter().filter_map(backup_line).for_each(|line| say!("{}", without_controls(&line)));
     retained_line(details).inspect(|line| say!("{line}"));
     history_from_ms.map(history_line).inspect(|line| say!("{line}"));
@@ -163,6 +168,19 @@ fn show_eventual(eventual: &EventualOverview, nodes: &[NodeOverview]) {
     };
     let headings = ["node", "filled", "filling", "leaving", "records", "tombstones", "repairs"];
     say!("{}", status::table(&headings, &nodes.iter().map(row).collect::<Vec<_>>()));
+}
+
+const INDEX_HEADINGS: [&str; 6] = ["index", "state", "built", "documents", "failures", "memory"];
+
+fn index_row(index: &IndexFacts) -> [String; 6] {
+    [
+        index.name.clone(),
+        index.state.clone(),
+        format!("{}%", index.percent),
+        index.documents.to_string(),
+        index.failures.to_string(),
+        size(index.memory_bytes),
+    ]
 }
 
 const HEADINGS: [&str; 11] = [

@@ -8,6 +8,7 @@
 //! lifts the second half.
 
 mod goal;
+mod indexes;
 mod large;
 mod nodes;
 mod plan;
@@ -21,6 +22,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use driftless::backup::{Format, Writer};
+use driftless::indexes::Index;
 use driftless::offline::Sources;
 use driftless::{calendar, clock};
 use driftless_core::command::contents::{Dumped, each_key};
@@ -38,6 +40,7 @@ use super::migrate::checkpoint;
 use super::moment::Moment;
 use super::server::Server;
 use goal::Goal;
+use indexes::OldIndexes;
 use nodes::Nodes;
 use plan::{Batch, OldKey, Plan};
 use spool::Spool;
@@ -158,9 +161,13 @@ impl Restore {
         let name = export::name_of(path)?;
         let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
         let mut writer = Writer::create(path, Format::of_name(path), time.0).map_err(failed)?;
-        let gaps = self.each_old_key(sources, |Dumped { key, payload, expires_at }| {
-            writer.key(key.keyspace.0, key.name, payload, expires_at).map_err(failed)
-        })?;
+        let mut indexes = OldIndexes::default();
+        let gaps =
+            self.each_old_key(sources, &mut indexes, |Dumped { key, payload, expires_at }| {
+                writer.key(key.keyspace.0, key.name, payload, expires_at).map_err(failed)
+            })?;
+        let mut commands = indexes.all().iter().filter_map(Index::command);
+        commands.try_for_each(|command| writer.index(&command[1..])).map_err(failed)?;
         gaps.notes.iter().try_for_each(|text| writer.remark(text)).map_err(failed)?;
         let keys = writer.finish().map_err(failed)?;
         eprintln!("{keys} keys are written to {name}, as of {}", calendar::show(time));
@@ -179,15 +186,17 @@ impl Restore {
         let mut plan = Plan::create(spool)?;
         let mut batch = Batch::default();
         let mut planned = Tally::new(self.list);
-        let gaps = self.each_old_key(sources, |dumped| {
+        let mut indexes = OldIndexes::default();
+        let gaps = self.each_old_key(sources, &mut indexes, |dumped| {
             let keys = batch.add(OldKey::new(dumped));
             self.judge(keys, ring, target, &mut plan, &mut planned)
         })?;
         self.judge(batch.take(), ring, target, &mut plan, &mut planned)?;
         self.show_plan(&planned, time);
+        indexes.plan(self.replace, target)?;
         let found = Found { keys: planned.total(), gaps };
         let count = plan.len();
-        if count == 0 {
+        if count == 0 && indexes.all().is_empty() {
             say!("There is nothing to restore.");
             return Ok(found);
         }
@@ -196,7 +205,7 @@ impl Restore {
             say!("Nothing was changed: this is a dry run.");
             return Ok(found);
         }
-        if !self.yes && !confirms(count)? {
+        if !self.yes && !confirms(count, indexes.all().len())? {
             return Err("nothing was changed: answer yes, or pass --yes".into());
         }
         let mut done = Tally::new(self.list);
@@ -206,6 +215,7 @@ impl Restore {
         let restored = done.count(Fate::Restored);
         let failed = done.count(Fate::Failed);
         done.show(&format!("{restored} of {count} keys are restored"));
+        let outcome = outcome.and_then(|()| indexes.restore(self.replace, target));
         outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
         match (failed, evictions.finish()) {
             (0, 0) => Ok(found),
@@ -230,14 +240,27 @@ impl Restore {
         }
     }
 
-    /// Visits the wanted keys of the earlier time, and then tells what they may lack.
+    /// Whether all of keyspace 0 comes back under its old names. Its indexes then come too.
+    fn wants_indexes(&self, sources: &Sources) -> bool {
+        self.keyspace.is_none_or(|it| it == 0)
+            && sources.undo().is_none_or(|it| it.keyspaces.has(Keyspace(0)))
+            && self.pattern == "*"
+            && self.prefix.is_none()
+    }
+
+    /// Visits the wanted keys of the earlier time, collects the wanted indexes, and then tells what
+    /// they may lack.
     fn each_old_key(
         &self,
         sources: &Sources,
+        indexes: &mut OldIndexes,
         mut each: impl FnMut(Dumped<'_>) -> Result<(), Failure>,
     ) -> Result<Gaps, Failure> {
         let progress = Progress::new("rebuilding", Unit::Keys, "the next partitions");
         let gaps = export::each_store(sources, |_, store, now| {
+            if self.wants_indexes(sources) {
+                indexes.add(store);
+            }
             each_key(store, now, store.skew(), |dumped| {
                 progress.advance(1);
                 // It has a deadline once the cutover has set the true TTLs.
@@ -322,8 +345,9 @@ impl Restore {
     }
 }
 
-fn confirms(count: u64) -> io::Result<bool> {
-    eprint!("Restore {count} keys? [y/N] ");
+fn confirms(keys: u64, indexes: usize) -> io::Result<bool> {
+    let more = if indexes == 0 { String::new() } else { format!(" and {indexes} indexes") };
+    eprint!("Restore {keys} keys{more}? [y/N] ");
     let answer = io::stdin().lock().lines().next().transpose()?.unwrap_or_default();
     Ok(["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes)))
 }

@@ -10,7 +10,8 @@
 //! | `driftless end SUM` | the last command, with the CRC-64 of all bytes before it |
 //!
 //! An RDB file has a header and a checksum of its own. Each note is an auxiliary field with the
-//! name `driftless` and the value `NAME TEXT`.
+//! name `driftless` and the value `NAME TEXT`. There, a search index is a note too, because a Redis
+//! without the module would refuse a record of it.
 
 use crate::answer::put_command;
 
@@ -24,6 +25,11 @@ pub(super) const OWNER: &[u8] = b"driftless";
 /// of a user, and show that rule.
 pub(super) const DOCUMENTS: Note<'static> =
     Note::User(b"JSON-documents", b"this-backup-needs-Driftless-0.7.0-or-later");
+
+/// Stands before the first search index of an RDB file. Only the releases that ignore the indexes
+/// show it.
+pub(super) const INDEXES: Note<'static> =
+    Note::Remark(b"the search indexes of this backup need Driftless 0.7.0 or later");
 
 /// The bytes that begin the records of an RDB file, other than keys.
 pub(super) mod opcode {
@@ -57,6 +63,8 @@ pub(super) enum Note<'a> {
     Ring(&'a [u8], &'a [u8]),
     /// A sentence for the person who loads the backup.
     Remark(&'a [u8]),
+    /// The arguments of FT.CREATE, as a RESP array.
+    Index(&'a [u8]),
 }
 
 impl<'a> Note<'a> {
@@ -69,6 +77,7 @@ impl<'a> Note<'a> {
             Self::Setting(name, value) => [b"setting", name, value].join(&b' '),
             Self::Ring(name, value) => [b"ring", name, value].join(&b' '),
             Self::Remark(text) => [b"remark", text].join(&b' '),
+            Self::Index(arguments) => [b"index", arguments].join(&b' '),
         }
     }
 
@@ -84,7 +93,8 @@ impl<'a> Note<'a> {
                 .filter(|user| *user != DOCUMENTS),
             b"setting" => first_word(text).map(|(name, value)| Self::Setting(name, value)),
             b"ring" => first_word(text).map(|(name, value)| Self::Ring(name, value)),
-            b"remark" => Some(Self::Remark(text)),
+            b"remark" => Some(Self::Remark(text)).filter(|remark| *remark != INDEXES),
+            b"index" => Some(Self::Index(text)),
             _ => None,
         }
     }

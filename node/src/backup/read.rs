@@ -8,6 +8,7 @@ mod frame;
 mod indexes;
 mod input;
 mod rdb;
+mod search_record;
 mod words;
 
 use std::collections::BTreeMap;
@@ -17,9 +18,11 @@ use std::io::{self, Read};
 pub use input::Input;
 pub use words::split;
 
+use crate::answer::Answer;
 use crate::backup::marks::{HEADER, Note};
 use crate::backup::{gzip, invalid, resembles};
-use crate::unicode;
+use crate::indexes::Index;
+use crate::{unicode, value};
 
 const EMPTY: &str = "the file is empty: 0.1.0 saved a cluster without keys that way, but a later \
                      backup is never empty";
@@ -52,6 +55,17 @@ pub trait Target {
     /// Learns of a key that has no commands. A long name is cut. `kind` is that of [`Skipped`].
     fn skipped_key(&mut self, _name: &[u8], _kind: &str) -> io::Result<()> {
         Ok(())
+    }
+
+    /// Takes the search indexes of a backup or a file of Redis, after all its commands. By default,
+    /// they become commands too.
+    #[doc(hidden)]
+    fn indexes(&mut self, place: Place, indexes: &[Index]) -> io::Result<()> {
+        let mut commands = indexes.iter().filter_map(Index::command).peekable();
+        if commands.peek().is_some() {
+            self.command(place, &[b"SELECT", b"0"])?;
+        }
+        commands.try_for_each(|words| self.command(place, &words))
     }
 
     /// Learns that the next command may take long to arrive.
@@ -120,6 +134,7 @@ pub struct Skipped {
 pub fn read(file: impl Read, target: &mut dyn Target) -> io::Result<Contents> {
     let mut reading = Reading::new(Some(target));
     reading.file(file)?;
+    reading.pass_indexes()?;
     Ok(reading.contents)
 }
 
@@ -129,6 +144,7 @@ struct Reading<'t> {
     /// Whether the values of an RDB file are only checked, and become no commands.
     is_check: bool,
     contents: Contents,
+    indexes: indexes::Indexes,
     /// Whether the commands are the log of a server.
     is_aof: bool,
     /// Whether no file follows. A crash may have cut the last file of an AOF.
@@ -144,6 +160,7 @@ impl<'t> Reading<'t> {
             is_check: target.is_none(),
             target,
             contents: Contents::default(),
+            indexes: indexes::Indexes::default(),
             is_aof: false,
             is_last: true,
         }
@@ -208,6 +225,13 @@ impl<'t> Reading<'t> {
             Note::Ring(name, value) => self.tell(|target| target.ring_setting(name, value))?,
             Note::Remark(text) => {
                 contents.warnings.push(String::from_utf8_lossy(text).into_owned());
+            }
+            Note::Index(array) => {
+                let array = Answer::parse(array).ok().flatten();
+                let arguments = array.and_then(|(array, _)| value::elements(array));
+                let index = arguments.and_then(|arguments| Index::of_arguments(&arguments));
+                let damaged = || invalid(format!("{place}: the note of an index is damaged"));
+                self.indexes.add(place, index.ok_or_else(damaged)?)?;
             }
         }
         self.bound(place)

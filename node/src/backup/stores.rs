@@ -3,7 +3,7 @@
 use std::io;
 
 use driftless_core::WallTime;
-use driftless_core::command::contents::{Dumped, Shared, each_key, each_shared};
+use driftless_core::command::contents::{Dumped, Shared, each_index, each_key, each_shared};
 use driftless_core::store::Store;
 
 use crate::backup::Writer;
@@ -17,13 +17,14 @@ impl Writer {
         })
     }
 
-    /// Adds the users, functions, scripts and settings. The first partition has all of them.
+    /// Adds the users, functions, scripts, settings and indexes. The first partition has them all.
     pub fn put_shared(&mut self, store: &Store) -> io::Result<()> {
         each_shared(store, |shared| match shared {
             Shared::User(name, rules) => self.user(name, rules),
             Shared::Library(code) => self.library(code),
             Shared::Script(text) => self.script(text),
             Shared::Setting(name, value) => self.setting(name, value),
-        })
+        })?;
+        each_index(store, |arguments| self.index(arguments))
     }
 }

@@ -8,7 +8,7 @@ use driftless_core::rdb::{self, Version, checksum, put_length, put_string};
 
 use crate::answer::put_command;
 use crate::backup::gzip::Compressor;
-use crate::backup::marks::{DOCUMENTS, HEADER, Note, OWNER, end_text, opcode, put_mark};
+use crate::backup::marks::{DOCUMENTS, HEADER, INDEXES, Note, OWNER, end_text, opcode, put_mark};
 use crate::backup::script::{Body, Fault, Script};
 use crate::backup::sink::Sink;
 use crate::backup::{invalid, older, version};
@@ -56,6 +56,7 @@ pub struct Writer {
     needs: Version,
     keeps_active_times: bool,
     has_documents: bool,
+    has_indexes: bool,
     keyspace: Option<u8>,
     keys: u64,
 }
@@ -107,6 +108,7 @@ impl Writer {
             needs: version::LOWEST,
             keeps_active_times: true,
             has_documents: false,
+            has_indexes: false,
             keyspace: None,
             keys: 0,
         };
@@ -200,6 +202,21 @@ impl Writer {
             }
         }
         self.out.spill()
+    }
+
+    /// Adds a search index, by the arguments of its FT.CREATE from the name on.
+    pub fn index(&mut self, arguments: &[&[u8]]) -> io::Result<()> {
+        if self.form == Form::Commands {
+            self.select(0);
+            put_command(&mut self.out.buffer, &[&[b"FT.CREATE".as_slice()], arguments].concat());
+            return self.out.spill();
+        }
+        if !std::mem::replace(&mut self.has_indexes, true) {
+            self.note(INDEXES)?;
+        }
+        let mut array = Vec::new();
+        put_command(&mut array, arguments);
+        self.note(Note::Index(&array))
     }
 
     /// Adds a setting of the ring, as RING SET takes it. The kind of a keyspace must come before

@@ -19,6 +19,7 @@ mod files;
 mod gossip;
 mod health;
 mod history;
+mod indexes;
 mod key;
 mod keyspace;
 mod largest;

@@ -5,6 +5,7 @@
 //! slow file causes no deadlock. At most a few megabytes of commands wait for their answers.
 
 pub(crate) mod admission;
+mod indexes;
 pub(crate) mod large;
 mod ring;
 pub(crate) mod rules;
@@ -114,6 +115,7 @@ fn open_and_check(cli: &Cli, path: &Path, mut admission: Admission) -> io::Resul
         if admission.is_for_node() && !cli.keys_only {
             rules::check(&contents)?;
         }
+        admission.indexes.map_or(Ok(()), |indexes| indexes.check(cli))?;
     }
     Ok(input)
 }
@@ -150,8 +152,8 @@ fn load(
         reader.join().map_err(|_| io::Error::other("the file could not be read"))?;
     progress.end();
     // The session of the file may end in any state, so what follows has a connection of its own.
-    let (postponed, large) = sent?;
-    if postponed.has_any() {
+    let (Admission { postponed, indexes, .. }, large) = sent?;
+    if let Some(postponed) = postponed.filter(|it| it.has_any()) {
         connect(cli).and_then(|mut it| postponed.restore(&mut it)).map_err(|error| {
             io::Error::other(format!("{error}; some TTLs are still postponed: load the AOF again"))
         })?;
@@ -162,6 +164,7 @@ fn load(
         io::Error::other(format!("{error}{sent}"))
     })?;
     let fits = check_fit(cli, evictions, contents.keys.map(|_| large), tally);
+    indexes.map_or(Ok(()), |indexes| indexes.create(cli, tally))?;
     let is_backup = is_for_node && contents.keys.is_some();
     if is_backup && connect(cli).is_ok_and(|mut it| checkpoint::is_unfinished(&mut it)) {
         eprintln!(

@@ -107,6 +107,7 @@ fn save(
     if !moment::save(connection, cli.eventual_only, &mut writer, &progress, interruption)? {
         scan(connection, &mut writer, &progress, interruption)?;
         shared::save_functions(connection, &mut writer, &progress)?;
+        shared::save_indexes(connection, &mut writer, &progress)?;
         shared::save_users_and_settings(connection, &mut writer, &progress)?;
     }
     progress.wait_for("the file");

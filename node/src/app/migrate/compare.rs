@@ -1,4 +1,4 @@
-//! `driftless compare`: finds the keys and functions in which the source and the target differ.
+//! `driftless compare`: finds the keys, functions and indexes in which source and target differ.
 //!
 //! It scans both sides, and holds one page of digests and one batch of values at a time. While a
 //! follower is at work, a key that differs is read again after the follower has caught up.
@@ -14,6 +14,7 @@ use super::contents::{databases, libraries};
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
+use crate::app::indexes::{self, Listing, named};
 use crate::app::naming::ClusterFlags;
 use crate::app::reader::Reader;
 use crate::app::reader::digest::{self, Found, difference};
@@ -88,6 +89,7 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     fn all(&mut self) -> io::Result<()> {
+        self.indexes()?;
         let mut wanted = BTreeSet::new();
         for at in 0..self.source.shards.len() {
             let shard = &mut self.open(at)?;
@@ -106,6 +108,39 @@ impl Comparison<'_> {
         let shards = (0..self.source.shards.len()).map(|at| self.open(at));
         let mut shards = shards.collect::<io::Result<Vec<_>>>()?;
         (0..KEYSPACES).try_for_each(|keyspace| self.keys_of_target(&mut shards, keyspace.into()))
+    }
+
+    /// The target may have any indexes if the source has no search.
+    fn indexes(&mut self) -> io::Result<()> {
+        let mut wanted = Listing::Absent;
+        for at in 0..self.source.shards.len() {
+            wanted = wanted.plus(indexes::list(&mut self.open(at)?.connection)?);
+        }
+        let (wanted, found) = match (wanted, indexes::list(&mut self.target.connection)?) {
+            (Listing::Absent, _) => return Ok(()),
+            (Listing::Forbidden(why), _) | (_, Listing::Forbidden(why)) => {
+                self.progress.say(&format!("Warning: search indexes are not compared: {why}"));
+                return Ok(());
+            }
+            (Listing::Shown(wanted), found) => (wanted, found.into_known()),
+        };
+        for index in &wanted {
+            let title = index.title();
+            let Some(copy) = named(&found, &index.name) else {
+                let why = index.definition.as_ref().err().map(|why| format!(" ({why})"));
+                self.note(&format!("{title}: the target lacks it{}", why.unwrap_or_default()));
+                continue;
+            };
+            if let Err(why) = index.definition.as_ref().and(copy.definition.as_ref()) {
+                self.progress.say(&format!("Warning: {title} is not compared: {why}"));
+            } else if !copy.is_like(index) {
+                self.note(&format!("{title}: the definitions differ"));
+            }
+        }
+        for index in found.iter().filter(|index| named(&wanted, &index.name).is_none()) {
+            self.note(&format!("{}: {}", index.title(), digest::ONLY_TARGET));
+        }
+        Ok(())
     }
 
     fn open(&self, at: usize) -> io::Result<Side> {

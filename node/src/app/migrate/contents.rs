@@ -1,9 +1,8 @@
-//! The databases, functions and search indexes that a server has.
+//! The databases and functions that a server has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use crate::app::replay::Words;
 use crate::app::resp::{Answer, Connection, unexpected};
 
 /// Databases that are tried on a server that accepts any number.
@@ -46,18 +45,5 @@ pub(super) fn libraries(connection: &mut Connection) -> io::Result<BTreeSet<Vec<
         Answer::Array(libraries) => Ok(libraries.into_iter().filter_map(code).collect()),
         Answer::Error(text) if !text.starts_with("ERR unknown") => Err(io::Error::other(text)),
         _ => Ok(BTreeSet::new()),
-    }
-}
-
-/// The names of the search indexes. A server that lacks or hides the command shows none.
-pub(super) fn indexes(connection: &mut Connection) -> io::Result<Words> {
-    let name = |answer| match answer {
-        Answer::Simple(name) => Some(name.into_bytes()),
-        Answer::Bulk(name) => Some(name),
-        _ => None,
-    };
-    match connection.call(&["FT._LIST"])? {
-        Answer::Array(names) => Ok(names.into_iter().filter_map(name).collect()),
-        _ => Ok(Words::new()),
     }
 }

@@ -22,6 +22,7 @@
 mod applier;
 mod copies;
 mod finish;
+mod indexes;
 mod marker;
 mod nodes;
 mod receiver;

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use driftless::backup::{Contents, Input, Place, Target};
+use driftless::indexes::Index;
 use driftless::standalone::Running;
 
 use super::config::Config;
@@ -15,6 +16,7 @@ use super::host::connect;
 use super::redis_files::Source;
 use crate::app::cli::load::admission::Admission;
 use crate::app::cli::load::large::LargeKeys;
+use crate::app::indexes;
 use crate::app::replay::{self, Words, borrowed, owned};
 use crate::app::resp::{Answer, Connection};
 
@@ -151,6 +153,14 @@ impl Target for Loader<'_> {
             self.batch.push((place, words));
         }
         if self.bytes >= BATCH_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn indexes(&mut self, _: Place, all: &[Index]) -> io::Result<()> {
+        self.flush()?;
+        all.iter().try_for_each(|index| {
+            let failed = |error| io::Error::other(format!("{}: {error}", index.title()));
+            indexes::create(self.connection, index).map_err(failed)
+        })
     }
 
     fn wrong_line(&mut self, place: Place, problem: &str) -> io::Result<()> {

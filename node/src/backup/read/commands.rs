@@ -9,6 +9,7 @@ use super::cut::{Cut, Cutter, What};
 use super::{Place, Reading};
 use crate::backup::invalid;
 use crate::backup::marks::{HEADER, Note, end_text, mark_of};
+use crate::indexes::Index;
 
 /// Bytes of one read.
 const READ_BYTES: usize = 64 << 10;
@@ -141,6 +142,11 @@ impl Commands<'_, '_> {
         words: &[&[u8]],
     ) -> io::Result<()> {
         self.stage = Stage::Backup(checksum(sum, bytes));
+        if let [b"FT.CREATE", arguments @ ..] = words
+            && let Some(index) = Index::of_arguments(arguments)
+        {
+            return self.reading.indexes.add(place, index);
+        }
         let Some(mark) = mark_of(words) else { return self.command(place, words) };
         if !is_end_mark(words) {
             return Note::parse(mark).map_or(Ok(()), |note| self.reading.note(place, note));
@@ -163,12 +169,12 @@ impl Commands<'_, '_> {
             let ended = self.transaction.take().filter(|_| is("EXEC"));
             for (place, words) in ended.into_iter().flat_map(|it| it.held) {
                 let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-                self.reading.tell(|target| target.command(place, &words))?;
+                self.reading.replay(place, &words)?;
             }
         } else if let Some(transaction) = self.transaction.as_mut().filter(|_| is_aof) {
             transaction.held.push((place, words.iter().map(|word| word.to_vec()).collect()));
         } else if is_aof {
-            return self.reading.tell(|target| target.command(place, words));
+            return self.reading.replay(place, words);
         }
         if is_aof { Ok(()) } else { self.reading.tell(|target| target.command(place, words)) }
     }

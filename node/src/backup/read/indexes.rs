@@ -1,35 +1,97 @@
-//! Names the search indexes of an RDB file, which a load leaves out.
-//!
-//! Their record begins with its place in the file, their number, and the name of the first. The
-//! rest depends on the version of the module.
+//! Collects the search indexes that exist at the end of a file.
 
-use driftless_core::rdb::{Piece, Source};
+use std::io;
 
-use crate::backup::script::Survey;
+use driftless_core::rdb::ModuleId;
 
-/// The type in whose record the search module keeps its definitions.
-pub(super) const MODULE: &str = "ft_index0";
+use super::{Place, Reading, search_record};
+use crate::backup::invalid;
+use crate::indexes::{Change, Index};
 
-/// The kinds of fields.
-const UNSIGNED: u64 = 2;
-const STRING: u64 = 5;
+/// No server has more. It bounds the work that a file can cause.
+const MOST_INDEXES: usize = 4_096;
 
-/// What to say about a record with these fields, unless it has no index.
-pub(super) fn warning(fields: &[u8]) -> Option<String> {
-    let mut source = Source::new(fields);
-    field(&mut source, UNSIGNED)?.length().ok()?;
-    let count = field(&mut source, UNSIGNED)?.length().ok()?;
-    let name = field(&mut source, STRING)?.string(&mut Survey(|_: Piece<'_>| ())).ok()?;
-    let name = name.strip_suffix(b"\0").unwrap_or(&name).escape_ascii();
-    let others = match count {
-        0 => return None,
-        1 => String::new(),
-        _ => format!(", and {} more", count - 1),
-    };
-    Some(format!("Driftless has no search, and leaves out the index \"{name}\"{others}"))
+#[derive(Debug, Default)]
+pub(super) struct Indexes {
+    all: Vec<Index>,
+    /// The place of the last one.
+    place: Option<Place>,
+    /// Whether an AOF has selected a database without indexes.
+    is_elsewhere: bool,
 }
 
-/// The source behind the kind of its next field, if that is this one.
-fn field<'s, 'a>(source: &'s mut Source<'a>, kind: u64) -> Option<&'s mut Source<'a>> {
-    (source.length() == Ok(kind)).then_some(source)
+impl Indexes {
+    pub(super) fn add(&mut self, place: Place, index: Index) -> io::Result<()> {
+        self.all.retain(|other| other.name != index.name);
+        if self.all.len() == MOST_INDEXES {
+            return Err(invalid(format!("{place}: more than {MOST_INDEXES} search indexes")));
+        }
+        self.all.push(index);
+        self.place = Some(place);
+        Ok(())
+    }
+
+    /// Takes the record of the search module, or `None` if that is too large. Returns a warning
+    /// about the indexes that it cannot name.
+    pub(super) fn add_record(
+        &mut self,
+        place: Place,
+        id: ModuleId,
+        fields: Option<&[u8]>,
+    ) -> io::Result<Option<String>> {
+        let Some(record) = fields.and_then(|fields| search_record::read(id, fields)) else {
+            return Ok(Some(
+                "leaves out any search indexes: their record is unreadable".to_owned(),
+            ));
+        };
+        record.indexes.into_iter().try_for_each(|index| self.add(place, index))?;
+        let count = record.unnamed;
+        Ok((count > 0).then(|| format!("leaves out search indexes with unreadable names: {count}")))
+    }
+
+    /// As in Redis, a flush of database 0 drops the indexes.
+    fn watch(&mut self, words: &[&[u8]]) {
+        let is = |name: &str| words[0].eq_ignore_ascii_case(name.as_bytes());
+        if is("SELECT") {
+            self.is_elsewhere = words[1..] != [b"0"];
+        } else if is("FLUSHALL") || is("FLUSHDB") && !self.is_elsewhere {
+            self.all.clear();
+        }
+    }
+}
+
+impl Reading<'_> {
+    /// Passes a command of an AOF on, unless it concerns only indexes.
+    pub(super) fn replay(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
+        let indexes = &mut self.indexes;
+        match Change::of(words) {
+            None => {
+                indexes.watch(words);
+                return self.tell(|target| target.command(place, words));
+            }
+            Some(Change::Create(index)) => indexes.add(place, index)?,
+            Some(Change::Extend { name, fields }) => {
+                if let Some(index) = indexes.all.iter_mut().find(|it| it.name == name) {
+                    *index = index.with_fields(&fields);
+                }
+            }
+            Some(Change::Drop { deletes_keys: true, .. }) => {
+                let problem = "the AOF drops an index with its keys, and does not name those";
+                return Err(invalid(format!(
+                    "{place}: {problem}: run BGREWRITEAOF in Redis first"
+                )));
+            }
+            Some(Change::Drop { name, .. }) => indexes.all.retain(|it| it.name != name),
+            Some(Change::LeftOut(warning)) => self.contents.warnings.push(warning),
+        }
+        self.bound(place)
+    }
+
+    /// The file has ended, and is sound.
+    pub(super) fn pass_indexes(&mut self) -> io::Result<()> {
+        let Indexes { all, place, .. } = std::mem::take(&mut self.indexes);
+        let Some(place) = place.filter(|_| !all.is_empty()) else { return Ok(()) };
+        self.contents.warnings.extend(all.iter().filter_map(Index::warning));
+        self.tell(|target| target.indexes(place, &all))
+    }
 }

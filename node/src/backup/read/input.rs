@@ -117,6 +117,7 @@ impl Input {
                 .file(Counted { file, progress })
                 .map_err(|error| within(name.as_deref(), error))?;
         }
+        reading.pass_indexes()?;
         // The commands of an AOF add and delete keys of its base.
         reading.contents.keys.take_if(|_| reading.is_aof);
         Ok(reading.contents)

@@ -8,7 +8,7 @@ use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{Form, MODULE, ModuleId, Piece, Source, Version, put_payload};
 
 use super::frame::Framer;
-use super::{Place, Reading, commands, indexes};
+use super::{Place, Reading, commands, search_record};
 use crate::backup::marks::{Note, OWNER, opcode};
 use crate::backup::script::{
     Body, Fault, PART_BYTES, Script, Survey, decode, is_stream, module_text,
@@ -138,12 +138,17 @@ impl Rdb<'_, '_, '_> {
     }
 
     fn module_record(&mut self, place: Place) -> Result<(), Fault> {
-        let name = ModuleId::of_number(self.framer.length()?).name();
+        let id = ModuleId::of_number(self.framer.length()?);
         self.framer.begin(&[], CHECKED_BYTES);
         self.framer.module_data()?;
-        let fields = self.framer.end().filter(|_| name == indexes::MODULE);
-        self.reading.contents.warnings.extend(fields.and_then(indexes::warning));
-        Ok(self.reading.skip(place, format!("records of the module {name}"), None)?)
+        let fields = self.framer.end();
+        let name = id.name();
+        if name != search_record::MODULE {
+            return Ok(self.reading.skip(place, format!("records of the module {name}"), None)?);
+        }
+        let warning = self.reading.indexes.add_record(place, id, fields)?;
+        self.reading.contents.warnings.extend(warning);
+        Ok(self.reading.bound(place)?)
     }
 
     fn key(&mut self, byte: u8, expires_at: Option<u64>) -> Result<(), Fault> {

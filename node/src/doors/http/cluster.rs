@@ -292,6 +292,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "latency": latency(&engines),
     });
     add_cpu(context, &mut stats);
+    stats["indexes"] = json!(context.status.indexes.facts());
     stats["now_ms"] = crate::clock::wall().0.into();
     stats["client_limit_reached"] = json!(context.runtime_settings.reached_limit());
     drift::add_settings(context, &mut stats);

@@ -20,7 +20,7 @@ use ring::digest::{SHA256, digest};
 use super::Authenticated;
 use super::problem::Problem;
 use crate::doors::context::Context;
-use crate::overview::FeedFacts;
+use crate::overview::{FeedFacts, IndexFacts};
 use crate::status::{self, EngineFacts, KeyCounts, ReplicaFacts};
 use crate::{clock, usage};
 
@@ -88,6 +88,7 @@ pub(super) async fn metrics(
     client_limit_metrics(&mut page, &context);
     latency_metrics(&mut page, &engines);
     key_metrics(&mut page, &engines);
+    index_metrics(&mut page, &context);
     room_metrics(&mut page, &engines);
     holder_metrics(&mut page, &super::room::memory(&context, &engines));
     replica_metrics(&mut page, &engines);
@@ -277,6 +278,37 @@ fn key_metrics(page: &mut Page, engines: &[EngineFacts]) {
     page.single("expired_keys_total", "counter", "Keys that have expired.", expired);
     let evicted: u64 = engines.iter().map(|engine| engine.counts.evicted).sum();
     page.single("evicted_keys_total", "counter", "Keys that were evicted.", evicted);
+}
+
+/// A metric of each search index: its name, help and value.
+type IndexRow = (&'static str, &'static str, fn(&IndexFacts) -> u64);
+
+const INDEX_ROWS: [IndexRow; 5] = [
+    ("index_documents", "Keys in the index, in the partitions led here.", |it| it.documents),
+    ("index_failures", "Keys that do not fit the index, in the partitions led here.", |it| {
+        it.failures
+    }),
+    ("index_memory_bytes", "Memory of the index in the replicas on this node.", |it| {
+        it.memory_bytes
+    }),
+    ("index_built_percent", "Progress of the index in the slowest replica on this node.", |it| {
+        it.percent.into()
+    }),
+    ("index_out_of_memory", "1 while the index does not fit into the memory of this node.", |it| {
+        status::indexes::lacks_memory(it).into()
+    }),
+];
+
+fn index_metrics(page: &mut Page, Context { status, .. }: &Context) {
+    let indexes = status.indexes.facts();
+    for (name, help, value) in INDEX_ROWS {
+        page.family(name, "gauge", help);
+        for index in &indexes {
+            page.sample(name, &[("index", &index.name)], value(index));
+        }
+    }
+    let help = "Memory of all search indexes and ordered key names on this node.";
+    page.single("indexes_memory_bytes", "gauge", help, status.indexes.memory());
 }
 
 /// The limits of memory and disk.

@@ -9,7 +9,7 @@ use super::cluster;
 use crate::doors::context::Context;
 
 /// The fields whose text comes from users.
-const VERBATIM: [&str; 2] = ["key", "zone"];
+const VERBATIM: [&str; 3] = ["key", "zone", "indexes"];
 
 /// An answer in which each node that has a name appears by that name.
 pub(super) fn show(context: &Context, mut answer: Value) -> Json<Value> {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::catch_up::Reports;
 use super::drift::Survey;
 use super::problem::Problem;
-use super::{Authenticated, certificates, cluster, cut_off, eventual, lost, past, room};
+use super::{Authenticated, certificates, cluster, cut_off, eventual, indexes, lost, past, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::session::has_password;
@@ -95,6 +95,9 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     outage.extend(state["way_out"].as_str().map(str::to_owned));
     state["outage"] = json!(outage);
     overview.problems.extend(outage);
+    overview.problems.extend(indexes::problems(&stats));
+    let indexes = indexes::of_cluster(&stats);
+    state["indexes"] = json!(indexes);
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let mut notes = status.ring().advice();
     notes.extend(resharding(&status.ring()));
@@ -135,6 +138,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         history_from_ms,
         flushes,
         unheard_nodes: unheard(&status.ring(), &members),
+        indexes,
     };
     (state, report)
 }

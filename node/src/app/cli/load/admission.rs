@@ -4,9 +4,11 @@
 use std::io;
 
 use driftless::backup::{Place, Target};
+use driftless::indexes::Index;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::ArgsBuffer;
 
+use super::indexes::Indexes;
 use crate::app::replay::{self, Postponed, Words};
 
 #[derive(Clone, Debug)]
@@ -20,11 +22,20 @@ pub(in crate::app) struct Admission {
     has_begun: bool,
     /// The expiry times, if the file is an AOF.
     pub(in crate::app) postponed: Option<Postponed>,
+    /// The search indexes, once the file has ended.
+    pub(super) indexes: Option<Indexes>,
 }
 
 impl Admission {
     pub(in crate::app) fn new(keyspace: u8, request_bytes: Option<usize>) -> Self {
-        Self { keyspace, request_bytes, replaced: None, has_begun: false, postponed: None }
+        Self {
+            keyspace,
+            request_bytes,
+            replaced: None,
+            has_begun: false,
+            postponed: None,
+            indexes: None,
+        }
     }
 
     /// Whether the server is a Driftless node, whose rules this program knows.
@@ -81,6 +92,11 @@ impl Admission {
 impl Target for Admission {
     fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
         self.admit(place, words).map(drop)
+    }
+
+    fn indexes(&mut self, place: Place, indexes: &[Index]) -> io::Result<()> {
+        self.indexes = Some(Indexes { all: indexes.to_vec(), place });
+        Ok(())
     }
 
     fn begin_aof(&mut self, _: Option<&str>) -> io::Result<()> {

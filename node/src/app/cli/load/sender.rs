@@ -9,13 +9,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use driftless::answer::put_command;
 use driftless::backup::{Place, Target};
+use driftless::indexes::Index;
 
 use super::admission::Admission;
 use super::large::LargeKeys;
 use super::ring;
 use crate::app::cli::progress::Progress;
 use crate::app::cli::{Cli, connect};
-use crate::app::replay::{Postponed, borrowed};
+use crate::app::replay::borrowed;
 use crate::app::secure::Link;
 
 /// Bytes of commands that are sent at a time.
@@ -102,8 +103,8 @@ impl Sender {
     }
 
     /// Sends the last window.
-    pub(super) fn finish(mut self) -> io::Result<(Postponed, LargeKeys)> {
-        self.flush().map(|()| (self.admission.postponed.unwrap_or_default(), self.large))
+    pub(super) fn finish(mut self) -> io::Result<(Admission, LargeKeys)> {
+        self.flush().map(|()| (self.admission, self.large))
     }
 
     /// The window is announced before it is sent, so that the other thread receives answers
@@ -179,6 +180,10 @@ impl Target for Sender {
             self.window.file = Some(file.to_owned());
         }
         Ok(())
+    }
+
+    fn indexes(&mut self, place: Place, indexes: &[Index]) -> io::Result<()> {
+        self.admission.indexes(place, indexes)
     }
 
     fn ring_setting(&mut self, name: &[u8], value: &[u8]) -> io::Result<()> {

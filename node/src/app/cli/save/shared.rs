@@ -1,5 +1,5 @@
-//! Saves what all keyspaces share: functions, users and the settings of the cluster. Scripts are a
-//! cache, which clients fill again.
+//! Saves what all keyspaces share: functions, search indexes, users and the settings of the
+//! cluster. Scripts are a cache, which clients fill again.
 
 use std::io;
 
@@ -7,8 +7,9 @@ use driftless::backup::Writer;
 use driftless::value::elements;
 use driftless_core::store::EVENTS;
 
-use super::{refused, unexpected};
+use super::{patiently, refused, unexpected};
 use crate::app::cli::progress::Progress;
+use crate::app::indexes::{self, Listing};
 use crate::app::resp::{Answer, Connection};
 
 /// Saves the libraries of functions.
@@ -31,6 +32,26 @@ pub(super) fn save_functions(
         let Some(Answer::Bulk(code)) = code else { return Err(unexpected()) };
         writer.library(code)
     })
+}
+
+/// Saves the definitions of the search indexes, and names those that a load could not create.
+pub(super) fn save_indexes(
+    connection: &mut Connection,
+    writer: &mut Writer,
+    progress: &Progress,
+) -> io::Result<()> {
+    let listing = patiently(|| indexes::list(connection))?;
+    if let Listing::Forbidden(why) = &listing {
+        return note_forbidden("search indexes", why, writer, progress);
+    }
+    for index in listing.into_known() {
+        index.command().map_or(Ok(()), |command| writer.index(&command[1..]))?;
+        if let Some(warning) = index.warning() {
+            progress.say(&format!("Warning: {warning}"));
+            writer.remark(&format!("the backup {warning}"))?;
+        }
+    }
+    Ok(())
 }
 
 /// Saves the users and the settings.
@@ -68,10 +89,18 @@ fn ask(
     match connection.call(command)? {
         Answer::Error(text) if text.starts_with("ERR unknown") => Ok(None),
         Answer::Error(text) if text.starts_with("NOPERM") => {
-            progress.say(&format!("Warning: {what} are not saved: {text}"));
-            writer.remark(&format!("the backup lacks the {what}: its user could not read them"))?;
-            Ok(None)
+            note_forbidden(what, &text, writer, progress).map(|()| None)
         }
         answer => refused(answer).map(Some),
     }
+}
+
+fn note_forbidden(
+    what: &str,
+    why: &str,
+    writer: &mut Writer,
+    progress: &Progress,
+) -> io::Result<()> {
+    progress.say(&format!("Warning: {what} are not saved: {why}"));
+    writer.remark(&format!("the backup lacks the {what}: its user could not read them"))
 }

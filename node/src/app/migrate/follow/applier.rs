@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::thread::{sleep, spawn};
 
 use driftless::backup::{self, Input, Place};
+use driftless::indexes::Index;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::{ArgsBuffer, Parsed, parse_more};
 use indicatif::HumanBytes;
@@ -16,7 +17,7 @@ use super::spool::{Item, Spool};
 use super::start::Beginning;
 use super::target::Target;
 use super::write::{Batch, Cost, Step, Write, cannot_apply, with_absolute_ttl};
-use super::{Copier, IDLE, copies, receiver};
+use super::{Copier, IDLE, copies, indexes, receiver};
 use crate::app::cli::progress::{Progress, Unit};
 use crate::app::migrate::checkpoint::{Checkpoint, Position};
 use crate::app::migrate::is_transient;
@@ -58,6 +59,7 @@ pub(super) struct Applier {
 struct Snapshot {
     input: Input,
     keys: u64,
+    indexes: Vec<Index>,
     /// Where the stream goes on.
     end: Position,
 }
@@ -172,7 +174,9 @@ impl Applier {
         target: &mut Target,
     ) -> io::Result<()> {
         let mut input = Input::of_file(file)?;
-        let (keys, keyspace) = survey(&mut input).map_err(|error| self.shard.blame(&error))?;
+        let Survey { keys, stream_keyspace: keyspace, mut indexes } =
+            survey(&mut input).map_err(|error| self.shard.blame(&error))?;
+        indexes::complete(&mut indexes, &self.shard);
         if self.beginning == Beginning::Resumed {
             let Checkpoint { source: followed, .. } = target.checkpoint();
             if *followed != self.source {
@@ -183,13 +187,14 @@ impl Applier {
             }
             Marker::check_only_copies(target, NEW_SNAPSHOT)?;
         }
-        self.checked = Some(Snapshot { input, keys, end: Position { id, offset, keyspace } });
+        let end = Position { id, offset, keyspace };
+        self.checked = Some(Snapshot { input, keys, indexes, end });
         Ok(())
     }
 
     /// Replaces the keys of the shard.
     fn load(&mut self, snapshot: Snapshot, target: &mut Target) -> io::Result<()> {
-        let Snapshot { mut input, keys, end } = snapshot;
+        let Snapshot { mut input, keys, indexes, end } = snapshot;
         say!("{}: loads a snapshot of {keys} keys", self.shard.address());
         self.reached = None;
         self.keyspace = 0;
@@ -201,11 +206,13 @@ impl Applier {
             self.flush(true, (beginning == Beginning::Resumed).then_some(NEW_SNAPSHOT), target)?;
             if target.checkpoint().shards.len() == 1 {
                 share(&replay::owned(&[b"FUNCTION", b"FLUSH"]), target)?;
+                indexes::keep_only(&indexes, target)?;
             }
         }
         let progress = Progress::new("loading", Unit::Bytes(input.bytes()), "the target");
         input.load(&mut Loading(self, target), &|bytes| progress.advance(bytes))?;
         self.commit(target)?;
+        indexes::put_all(&indexes, target)?;
         self.reached = Some((end.id, end.offset));
         self.keyspace = end.keyspace;
         self.commit(target)
@@ -235,7 +242,7 @@ impl Applier {
     /// Takes a command that has `length` bytes in the stream.
     fn command(&mut self, words: &[&[u8]], length: u64, target: &mut Target) -> io::Result<()> {
         let step = Step::of(words, self.keyspace, &self.shard.slots, target.request_bytes());
-        let is_alone = matches!(step, Ok(Step::Flush(_) | Step::Shared(_)));
+        let is_alone = matches!(step, Ok(Step::Flush(_) | Step::Shared(_) | Step::Index(_)));
         if is_alone || step.is_err() && !self.is_in_transaction {
             self.commit(target)?;
         }
@@ -251,7 +258,13 @@ impl Applier {
                 let end = self.reached.as_ref().map(|(_, offset)| offset + length);
                 self.batch.push(Write { keyspace: self.keyspace, words, end }, cost);
             }
-            Step::Flush(all) => self.flush(all, Some(FLUSHED), target)?,
+            Step::Flush(all) => {
+                self.flush(all, Some(FLUSHED), target)?;
+                if all || self.keyspace == 0 {
+                    indexes::keep_only(&[], target)?;
+                }
+            }
+            Step::Index(change) => indexes::apply(&change, target)?,
             Step::Shared(words) => share(&words, target)?,
         }
         if let Some((_, offset)) = &mut self.reached {
@@ -308,16 +321,18 @@ pub(super) fn share(words: &Words, target: &mut Target) -> io::Result<()> {
     })
 }
 
-/// Checks a snapshot. Returns its number of keys, and the database in which the stream begins.
-fn survey(input: &mut Input) -> io::Result<(u64, u64)> {
+/// Checks a snapshot.
+fn survey(input: &mut Input) -> io::Result<Survey> {
     let progress = Progress::new("checking", Unit::Bytes(input.bytes()), "the spool");
-    let mut survey = Survey { stream_keyspace: 0 };
+    let mut survey = Survey::default();
     let contents = input.inspect(&mut survey, &|bytes| progress.advance(bytes))?;
     let describe = |(kind, it): (&String, &backup::Skipped)| {
         Some(format!("{kind} ({}, such as \"{}\")", it.count, it.first.as_ref()?.escape_ascii()))
     };
     let kinds: Vec<_> = contents.skipped.iter().filter_map(describe).collect();
-    for warning in &contents.warnings {
+    // The source may yet tell the definitions that the snapshot does not reveal.
+    let of_indexes: Vec<_> = survey.indexes.iter().filter_map(Index::warning).collect();
+    for warning in contents.warnings.iter().filter(|it| !of_indexes.contains(it)) {
         progress.say(&format!("Warning: {warning}"));
     }
     if !kinds.is_empty() {
@@ -327,17 +342,27 @@ fn survey(input: &mut Input) -> io::Result<(u64, u64)> {
         progress.say(&format!("Warning: {kind} are left out"));
     }
     let keys = contents.keys.ok_or_else(|| io::Error::other("the snapshot is no RDB file"))?;
-    Ok((keys, survey.stream_keyspace))
+    Ok(Survey { keys, ..survey })
 }
 
+/// What a snapshot holds.
+#[derive(Default)]
 struct Survey {
+    keys: u64,
+    /// The database in which the stream begins.
     stream_keyspace: u64,
+    indexes: Vec<Index>,
 }
 
 impl backup::Target for Survey {
     fn command(&mut self, _: Place, words: &[&[u8]]) -> io::Result<()> {
         let beyond = replay::selected(words).filter(|number| *number >= KEYSPACES.into());
         beyond.map_or(Ok(()), |number| Err(io::Error::other(replay::no_keyspace(number))))
+    }
+
+    fn indexes(&mut self, _: Place, indexes: &[Index]) -> io::Result<()> {
+        self.indexes = indexes.to_vec();
+        Ok(())
     }
 
     /// A replica passes on the stream of its primary, which does not begin with a SELECT.
@@ -354,5 +379,10 @@ struct Loading<'a>(&'a mut Applier, &'a mut Target);
 impl backup::Target for Loading<'_> {
     fn command(&mut self, _: Place, words: &[&[u8]]) -> io::Result<()> {
         self.0.command(words, 0, self.1)
+    }
+
+    /// The survey has them already.
+    fn indexes(&mut self, _: Place, _: &[Index]) -> io::Result<()> {
+        Ok(())
     }
 }

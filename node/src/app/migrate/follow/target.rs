@@ -7,6 +7,7 @@ use std::thread::sleep;
 use driftless_core::ids::KEYSPACES;
 
 use super::RESYNC;
+use super::indexes::Warnings;
 use super::nodes::Nodes;
 use super::write::{Write, cannot_apply, describe, is_skipped_by_replicas};
 use crate::app::migrate::checkpoint::{Checkpoint, KEY, Position, is_temporary};
@@ -32,6 +33,7 @@ pub(super) struct Target {
     /// Whether it can record the writes of other clients. An older release cannot, nor a user
     /// without the right to change the ring.
     pub(super) keeps_marker: bool,
+    pub(super) warnings: Warnings,
 }
 
 /// The fate of a transaction.
@@ -58,6 +60,7 @@ impl Target {
             request_bytes: usize::MAX,
             has_begun: false,
             keeps_marker: true,
+            warnings: Warnings::default(),
         })
     }
 

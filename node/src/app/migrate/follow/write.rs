@@ -2,6 +2,7 @@
 
 use std::io;
 
+use driftless::indexes::Change;
 use driftless::value::is_wrong_type;
 use driftless_core::command;
 use driftless_core::command::spec::flag::WRITE;
@@ -77,6 +78,8 @@ pub(super) enum Step {
     Flush(bool),
     /// A change of functions or scripts, which can be repeated.
     Shared(Words),
+    /// A change of search indexes, which can be repeated too.
+    Index(Change),
 }
 
 impl Step {
@@ -90,6 +93,9 @@ impl Step {
         let Some(name) = words.first().map(|it| it.to_ascii_uppercase()) else {
             return Ok(Self::Nothing);
         };
+        if let Some(change) = Change::of(words) {
+            return Ok(Self::Index(change));
+        }
         Ok(match &name[..] {
             _ if replay::is_void(words) => Self::Nothing,
             b"PING" | b"REPLCONF" | b"PUBLISH" | b"SPUBLISH" => Self::Nothing,

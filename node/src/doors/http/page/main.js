@@ -7,6 +7,7 @@ import { Commands } from "./commands.js";
 import { fill, log, urlOf } from "./dom.js";
 import { RecentErrors } from "./errors.js";
 import { showHealth, showLoss } from "./health.js";
+import { showIndexes } from "./indexes.js";
 import { KeyBrowser } from "./keys.js";
 import { LargestKeys } from "./largest.js";
 import { Interval } from "./measures.js";
@@ -53,6 +54,7 @@ function show(state, before) {
   showOverview(interval, present);
   showNodes(interval);
   showCache(interval);
+  showIndexes(state);
   flushes.show(state);
   errors.show(state, Boolean(present?.errors));
   clients.show(state);

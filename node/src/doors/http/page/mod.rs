@@ -26,6 +26,7 @@ const FILES: &[(&str, &str)] = &[
     ("errors.js", include_str!("errors.js")),
     ("format.js", include_str!("format.js")),
     ("health.js", include_str!("health.js")),
+    ("indexes.js", include_str!("indexes.js")),
     ("keys.js", include_str!("keys.js")),
     ("largest.js", include_str!("largest.js")),
     ("main.js", include_str!("main.js")),

@@ -21,6 +21,17 @@ export interface State {
   /** A node may return with an older release, which lacks these. */
   sees_info?: boolean;
   undo?: Undo[];
+  indexes?: SearchIndex[];
+}
+
+/** A search index, over all replicas. */
+export interface SearchIndex {
+  name: string;
+  state: "ready" | "building" | "out-of-memory";
+  percent: number;
+  documents: number;
+  failures: number;
+  memory_bytes: number;
 }
 
 /** A recent flush, and the command that undoes it. */

@@ -9,13 +9,14 @@ use driftless_core::ids::KEYSPACES;
 use super::backlog::Backlog;
 use super::pacer::Pacer;
 use super::replacement;
+use crate::app::indexes::{Listing, list};
 use crate::app::migrate::checkpoint::Position;
-use crate::app::migrate::contents::{databases, indexes, libraries};
+use crate::app::migrate::contents::{databases, libraries};
 use crate::app::migrate::follow::applier::share;
-use crate::app::migrate::follow::copies;
 use crate::app::migrate::follow::marker::Marker;
 use crate::app::migrate::follow::target::Target;
 use crate::app::migrate::follow::write::{self, Batch, Write, cannot_apply};
+use crate::app::migrate::follow::{copies, indexes};
 use crate::app::migrate::is_transient;
 use crate::app::migrate::shard::Shard;
 use crate::app::migrate::source::Source;
@@ -40,7 +41,7 @@ pub(super) enum Purpose {
     Verify,
 }
 
-/// A walk over the keys of the source, then over those of the target, and then the functions.
+/// A walk over the keys of the source, then those of the target, the functions and the indexes.
 #[derive(Debug)]
 pub(super) struct Pass {
     purpose: Purpose,
@@ -142,15 +143,11 @@ impl Mirror {
             is_loaded,
             written: 0,
         };
-        let indexes = mirror.ask(target, |connection, _| {
+        mirror.ask(target, |connection, _| {
             connection.ask(&["SCAN", "0", "COUNT", "1"])?;
             connection.ask(&["DUMP", ""]).err().filter(|it| !is_moved(it)).map_or(Ok(()), Err)?;
-            libraries(connection)?;
-            indexes(connection)
+            libraries(connection).map(drop)
         })?;
-        for name in indexes.iter().map(|name| write::shown(name)) {
-            eprintln!("Warning: Driftless has no search, and leaves out the index \"{name}\"");
-        }
         Ok(mirror)
     }
 
@@ -206,6 +203,7 @@ impl Mirror {
         };
         let Some(Scan { is_of_source, keyspace, cursor }) = scans.front_mut() else {
             self.copy_functions(target)?;
+            self.copy_indexes(target)?;
             self.backlog.note_whole_pass();
             self.record_backlog(target)?;
             self.is_loaded = true;
@@ -475,6 +473,16 @@ impl Mirror {
         }
         let position = Position { id: self.id.clone(), offset: 0, keyspace: 0 };
         target.commit(self.at, &writes, self.is_loaded.then_some(&position))
+    }
+
+    /// The target gets the search indexes of all shards.
+    fn copy_indexes(&self, target: &mut Target) -> io::Result<()> {
+        let mut wanted = Listing::Absent;
+        for shard in &self.source.shards {
+            let found = shard.contact().and_then(|mut it| list(&mut it.connection));
+            wanted = wanted.plus(found.map_err(|error| self.blame(&error))?);
+        }
+        indexes::mirror(wanted, target)
     }
 
     /// The target gets the libraries of all shards.

@@ -1,0 +1,62 @@
+//! Creates the search indexes of a file, after its keys and after the checksum. So the keys get
+//! the memory first.
+
+use std::io;
+
+use driftless::backup::Place;
+use driftless::indexes::Index;
+
+use super::tally::Tally;
+use crate::app::cli::{Cli, connect};
+use crate::app::indexes::{self, DIFFERS};
+use crate::app::resp::Answer;
+
+/// The indexes of a file, and the place of the last one.
+#[derive(Clone, Debug)]
+pub(super) struct Indexes {
+    pub(super) all: Vec<Index>,
+    pub(super) place: Place,
+}
+
+impl Indexes {
+    /// Fails if the server has another index under one of the names.
+    pub(super) fn check(&self, cli: &Cli) -> io::Result<()> {
+        if cli.keys_only || cli.keyspace > 0 {
+            return Ok(());
+        }
+        let present = indexes::list(&mut connect(cli)?)?.into_known();
+        let differs = |index: &&Index| {
+            let found = indexes::named(&present, &index.name);
+            found.is_some_and(|found| found.definition.is_ok() && !found.is_like(index))
+        };
+        self.usable().find(differs).map_or(Ok(()), |index| {
+            let way_out = "drop it with FT.DROPINDEX, or pass --keys-only";
+            Err(io::Error::other(format!("{}: {DIFFERS}: {way_out}", index.title())))
+        })
+    }
+
+    pub(super) fn create(&self, cli: &Cli, tally: &mut Tally) -> io::Result<()> {
+        if cli.keys_only {
+            return Ok(());
+        }
+        if cli.keyspace > 0 {
+            for index in self.usable() {
+                eprintln!("Warning: leaves out {}: only keyspace 0 has indexes", index.title());
+            }
+            return Ok(());
+        }
+        let connection = &mut connect(cli)?;
+        for index in self.usable() {
+            let answer = match indexes::create(connection, index) {
+                Ok(()) => Answer::Null,
+                Err(error) => Answer::Error(format!("the index is not created: {error}")),
+            };
+            tally.take_one(self.place, &index.name, answer)?;
+        }
+        Ok(())
+    }
+
+    fn usable(&self) -> impl Iterator<Item = &Index> {
+        self.all.iter().filter(|index| index.definition.is_ok())
+    }
+}

@@ -1,0 +1,141 @@
+//! Gives the target the search indexes of the source.
+//!
+//! These commands cannot be part of a transaction, so each step can be repeated. An index that the
+//! target refuses is named, and the keys are followed all the same.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use driftless::indexes::{Change, Index};
+
+use super::target::Target;
+use super::write::shown;
+use crate::app::indexes::{self, Listing, named};
+use crate::app::migrate::is_transient;
+use crate::app::migrate::shard::Shard;
+use crate::app::resp::Connection;
+
+/// The warnings so far. Each shard and each scan would repeat them.
+#[derive(Debug, Default)]
+pub(super) struct Warnings(BTreeSet<String>);
+
+impl Warnings {
+    const MOST_KEPT: usize = 1_000;
+
+    pub(super) fn show(&mut self, text: String) {
+        if !self.0.contains(&text) {
+            eprintln!("Warning: {text}");
+        }
+        if self.0.len() < Self::MOST_KEPT {
+            self.0.insert(text);
+        }
+    }
+}
+
+/// Applies a command of the stream.
+pub(super) fn apply(change: &Change, target: &mut Target) -> io::Result<()> {
+    match change {
+        Change::Create(index) => put(index, target),
+        Change::Extend { name, fields } => {
+            let present = target.retry(indexes::list)?.into_known();
+            let Some(old) = named(&present, name) else { return Ok(()) };
+            let new = old.with_fields(fields);
+            if new.definition.is_err() {
+                remove(name, false, target)?;
+            }
+            put(&new, target)
+        }
+        Change::Drop { name, deletes_keys } => remove(name, *deletes_keys, target),
+        Change::LeftOut(warning) => {
+            target.warnings.show(warning.clone());
+            Ok(())
+        }
+    }
+}
+
+/// Creates or replaces indexes.
+pub(super) fn put_all(wanted: &[Index], target: &mut Target) -> io::Result<()> {
+    wanted.iter().try_for_each(|index| put(index, target))
+}
+
+/// Drops all indexes with other names. So one that is left out can be made by hand.
+pub(super) fn keep_only(wanted: &[Index], target: &mut Target) -> io::Result<()> {
+    let mut present = target.retry(indexes::list)?.into_known();
+    present.retain(|index| named(wanted, &index.name).is_none());
+    present.iter().try_for_each(|index| remove(&index.name, false, target))
+}
+
+/// Makes the indexes of the target those that the source has listed.
+pub(super) fn mirror(listing: Listing, target: &mut Target) -> io::Result<()> {
+    match listing {
+        Listing::Shown(wanted) => {
+            // A follower that was fenced off stops here.
+            target.verify()?;
+            keep_only(&wanted, target)?;
+            put_all(&wanted, target)?;
+        }
+        Listing::Forbidden(why) => {
+            target.warnings.show(format!("leaves out any search indexes: {why}"));
+        }
+        Listing::Absent => (),
+    }
+    Ok(())
+}
+
+/// Asks the source for the definitions that its snapshot does not reveal. If they have changed
+/// since, the stream repeats that.
+pub(super) fn complete(found: &mut [Index], shard: &Shard) {
+    if found.iter().all(|index| index.definition.is_ok()) {
+        return;
+    }
+    let listing = shard.contact().and_then(|mut it| indexes::list(&mut it.connection));
+    // Without an answer, those indexes are named.
+    let told = listing.map(Listing::into_known).unwrap_or_default();
+    for index in found.iter_mut().filter(|index| index.definition.is_err()) {
+        named(&told, &index.name).inspect(|told| index.clone_from(told));
+    }
+}
+
+fn put(index: &Index, target: &mut Target) -> io::Result<()> {
+    let refusal = attempt(target, |connection| {
+        if index.definition.is_ok()
+            && let Some(found) = indexes::describe(connection, &index.name)?
+            && found.definition.is_ok()
+            && !found.is_like(index)
+        {
+            say!("Note: {} gets the definition of the source", index.title());
+            indexes::remove(connection, &index.name, false)?;
+        }
+        indexes::create(connection, index)
+    })?;
+    let refused = refusal.err().and_then(|why| Index::left_out(&index.name, &why).warning());
+    if let Some(warning) = refused.or_else(|| index.warning()) {
+        target.warnings.show(warning);
+    }
+    Ok(())
+}
+
+fn remove(name: &[u8], deletes_keys: bool, target: &mut Target) -> io::Result<()> {
+    let outcome = attempt(target, |connection| indexes::remove(connection, name, deletes_keys))?;
+    let name = shown(name);
+    let warning = match outcome {
+        Err(why) => format!("cannot drop the index \"{name}\": {why}"),
+        Ok(false) if deletes_keys => {
+            format!("the target lacks the index \"{name}\", so keys that it covered may be left")
+        }
+        Ok(_) => return Ok(()),
+    };
+    target.warnings.show(warning);
+    Ok(())
+}
+
+/// Repeats a step until it succeeds. The inner error is a refusal of the target.
+fn attempt<T>(
+    target: &mut Target,
+    mut step: impl FnMut(&mut Connection) -> io::Result<T>,
+) -> io::Result<Result<T, String>> {
+    target.retry(|connection| match step(connection) {
+        Err(error) if is_transient(&error) => Err(error),
+        outcome => Ok(outcome.map_err(|error| error.to_string())),
+    })
+}

@@ -1,0 +1,64 @@
+//! The search indexes of the earlier time. Like a key, each comes back only if it is missing.
+
+use std::convert::Infallible;
+use std::io;
+
+use driftless::indexes::Index;
+use driftless_core::command::contents::each_index;
+use driftless_core::store::Store;
+
+use super::target::Target;
+use crate::app::indexes::{self, named};
+
+#[derive(Debug, Default)]
+pub(super) struct OldIndexes(Vec<Index>);
+
+impl OldIndexes {
+    /// Each partition has all of them, unless it is damaged.
+    pub(super) fn add(&mut self, store: &Store) {
+        let Ok(()) = each_index(store, |arguments| {
+            let index = Index::of_arguments(arguments);
+            self.0.extend(index.filter(|index| named(&self.0, &index.name).is_none()));
+            Ok::<_, Infallible>(())
+        });
+    }
+
+    pub(super) fn all(&self) -> &[Index] {
+        &self.0
+    }
+
+    /// Keeps those that are to be created, and shows the fate of each.
+    pub(super) fn plan(&mut self, replaces: bool, target: &mut Target<'_>) -> io::Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let present = target.persist(0, indexes::list)?.into_known();
+        self.0.retain(|index| {
+            let (fate, is_wanted) = match named(&present, &index.name) {
+                None => ("is to be created", true),
+                Some(found) if found.is_like(index) => ("is skipped: it exists", false),
+                Some(_) if replaces => ("is to be overwritten", true),
+                Some(_) => ("is skipped: it exists with another definition", false),
+            };
+            say!("{} {fate}", index.title());
+            is_wanted
+        });
+        Ok(())
+    }
+
+    pub(super) fn restore(&self, replaces: bool, target: &mut Target<'_>) -> io::Result<()> {
+        for index in &self.0 {
+            let outcome = target.persist(0, |connection| {
+                if replaces {
+                    indexes::remove(connection, &index.name, false)?;
+                }
+                indexes::create(connection, index)
+            });
+            let title = index.title();
+            outcome
+                .map_err(|error| io::Error::other(format!("{title} is not restored: {error}")))?;
+            say!("{title} is restored");
+        }
+        Ok(())
+    }
+}

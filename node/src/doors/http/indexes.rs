@@ -1,0 +1,33 @@
+//! The search indexes of the cluster, from the statistics of its nodes.
+
+use std::collections::BTreeMap;
+
+use driftless_core::NodeId;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use crate::overview::IndexFacts;
+use crate::status::indexes::{lacks_memory, sum};
+
+type Stats = BTreeMap<NodeId, Option<Value>>;
+
+/// Each index, over all nodes that have answered.
+pub(super) fn of_cluster(stats: &Stats) -> Vec<IndexFacts> {
+    sum(stats.values().flatten().flat_map(of_node))
+}
+
+/// A sentence for each index that a node has no memory for.
+pub(super) fn problems(stats: &Stats) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (NodeId(node), stats) in stats {
+        for IndexFacts { name, .. } in stats.iter().flat_map(of_node).filter(lacks_memory) {
+            problems.push(format!("node {node} has no memory for the index \"{name}\""));
+        }
+    }
+    problems
+}
+
+/// Nodes of older releases report none.
+fn of_node(stats: &Value) -> Vec<IndexFacts> {
+    Vec::deserialize(&stats["indexes"]).unwrap_or_default()
+}

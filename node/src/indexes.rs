@@ -1,0 +1,195 @@
+//! The definitions of search indexes, on their way from a file or a server to another server.
+//!
+//! **Invariant: an index arrives with its meaning, or is named.** An option that is unknown here is
+//! never dropped.
+
+mod change;
+mod info;
+
+use driftless_search::{Definition, Field};
+
+pub use change::Change;
+
+/// The arguments of a command.
+type Words = Vec<Vec<u8>>;
+
+/// The bytes of a name that a message shows.
+const SHOWN_BYTES: usize = 100;
+
+/// One search index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Index {
+    /// Its name.
+    pub name: Vec<u8>,
+    /// The arguments of FT.CREATE behind the name, or else why it cannot be created.
+    pub definition: Result<Words, String>,
+}
+
+impl Index {
+    /// An index of Driftless, from the arguments of its FT.CREATE. It is not checked, because a
+    /// later release may know more options.
+    pub fn of_arguments<W: AsRef<[u8]>>(arguments: &[W]) -> Option<Self> {
+        let (name, rest) = arguments.split_first()?;
+        Some(Self { name: name.as_ref().to_vec(), definition: Ok(owned(rest)) })
+    }
+
+    /// An index of another server, which may have options that Driftless lacks.
+    pub(crate) fn checked(name: &[u8], definition: Result<Words, String>) -> Self {
+        let definition = definition.and_then(|words| parse(&words).map(|_| words));
+        Self { name: name.to_vec(), definition }
+    }
+
+    /// An index that cannot be created, for this reason.
+    pub fn left_out(name: &[u8], why: &str) -> Self {
+        Self { name: name.to_vec(), definition: Err(why.to_owned()) }
+    }
+
+    /// Its FT.CREATE, unless it is left out.
+    pub fn command(&self) -> Option<Vec<&[u8]>> {
+        let rest = self.definition.as_ref().ok()?.iter().map(Vec::as_slice);
+        Some([b"FT.CREATE".as_slice(), &self.name].into_iter().chain(rest).collect())
+    }
+
+    /// What messages call it.
+    pub fn title(&self) -> String {
+        format!("the index \"{}\"", self.name[..self.name.len().min(SHOWN_BYTES)].escape_ascii())
+    }
+
+    /// The sentence that names it, if it is left out.
+    pub fn warning(&self) -> Option<String> {
+        let why = self.definition.as_ref().err()?;
+        Some(format!("leaves out {}: {why}", self.title()))
+    }
+
+    /// Whether both definitions are known and mean the same, however they are written.
+    pub fn is_like(&self, other: &Self) -> bool {
+        let (Ok(own), Ok(others)) = (&self.definition, &other.definition) else { return false };
+        if own == others {
+            return true;
+        }
+        let (Ok(own), Ok(others)) = (parse(own), parse(others)) else { return false };
+        Meaning::of(&own) == Meaning::of(&others)
+    }
+
+    /// The index after FT.ALTER has added these fields. A repetition changes nothing.
+    #[must_use]
+    pub fn with_fields(&self, fields: &[Vec<u8>]) -> Self {
+        let Ok(words) = &self.definition else { return self.clone() };
+        let added = parse(&[&[b"SCHEMA".to_vec()], fields].concat());
+        if let (Ok(present), Ok(added)) = (parse(words), added) {
+            let is_present = |field: &Field| present.fields.iter().any(|it| it.name == field.name);
+            if added.fields.iter().all(is_present) {
+                return self.clone();
+            }
+        }
+        Self::checked(&self.name, Ok([words, fields].concat()))
+    }
+}
+
+/// What decides the replies to queries. Lists whose order makes no difference are sorted.
+#[derive(PartialEq)]
+struct Meaning<'d> {
+    is_on_json: bool,
+    prefixes: Vec<&'d Vec<u8>>,
+    score: f64,
+    stop_words: Option<&'d [String]>,
+    fields: Vec<FieldMeaning<'d>>,
+}
+
+#[derive(PartialEq)]
+struct FieldMeaning<'d> {
+    name: &'d [u8],
+    identifier: &'d [u8],
+    type_name: &'static str,
+    weight: Option<f64>,
+    separator: Option<&'d [u8]>,
+    dimensions: Option<usize>,
+    element: Option<&'static str>,
+    metric: Option<&'static str>,
+    flags: Vec<&'static str>,
+}
+
+impl<'d> Meaning<'d> {
+    fn of(definition: &'d Definition) -> Self {
+        let mut prefixes: Vec<_> = definition.prefixes.iter().collect();
+        prefixes.sort_unstable();
+        prefixes.dedup();
+        let mut fields: Vec<_> = definition.fields.iter().map(FieldMeaning::of).collect();
+        fields.sort_unstable_by_key(|field| field.name);
+        Self {
+            is_on_json: definition.is_on_json,
+            prefixes,
+            score: definition.score,
+            stop_words: definition.stop_words.as_deref(),
+            fields,
+        }
+    }
+}
+
+impl<'d> FieldMeaning<'d> {
+    fn of(field: &'d Field) -> Self {
+        let shape = field.shape();
+        Self {
+            name: &field.name,
+            identifier: &field.identifier,
+            type_name: field.type_name(),
+            weight: field.weight(),
+            separator: field.separator(),
+            dimensions: shape.map(|shape| shape.dimensions),
+            element: shape.map(driftless_search::Shape::type_name),
+            metric: shape.map(driftless_search::Shape::metric_name),
+            flags: field.flags().collect(),
+        }
+    }
+}
+
+/// The error may quote the words, so it loses its control characters.
+fn parse(words: &[Vec<u8>]) -> Result<Definition, String> {
+    let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
+    Definition::parse(&words).map_err(|error| error.to_string().replace(char::is_control, "?"))
+}
+
+fn owned<W: AsRef<[u8]>>(words: &[W]) -> Words {
+    words.iter().map(|word| word.as_ref().to_vec()).collect()
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// The index `i` with this definition.
+    pub(crate) fn index(line: &str) -> Index {
+        Index::checked(b"i", Ok(owned(&line.split(' ').collect::<Vec<_>>())))
+    }
+
+    #[test]
+    fn definitions_are_alike_if_they_mean_the_same() {
+        let vector = |rest: &str| format!("SCHEMA v VECTOR {rest} TYPE FLOAT32 DISTANCE_METRIC L2");
+        for (one, other, is_like) in [
+            ("SCHEMA t TEXT", "on hash SCORE 1.0 SCHEMA t AS t text WEIGHT 1", true),
+            ("PREFIX 2 a b SCHEMA t TAG n NUMERIC", "PREFIX 2 b a SCHEMA n NUMERIC t TAG", true),
+            ("SCHEMA n NUMERIC SORTABLE", "SCHEMA n NUMERIC SORTABLE UNF", true),
+            (&vector("FLAT 6 DIM 2"), &vector("HNSW 8 M 8 DIM 2"), true),
+            (&vector("FLAT 6 DIM 2"), &vector("FLAT 6 DIM 3"), false),
+            ("SCHEMA t TEXT", "SCHEMA t TEXT NOSTEM", false),
+            ("SCHEMA t TEXT", "STOPWORDS 0 SCHEMA t TEXT", false),
+            ("SCHEMA t TAG", "SCHEMA t TAG SEPARATOR ;", false),
+            ("SCHEMA t TAG", "PREFIX 1 a SCHEMA t TAG", false),
+            ("SCHEMA t GEO", "SCHEMA t GEO", false),
+        ] {
+            assert_eq!(index(one).is_like(&index(other)), is_like, "{one} and {other}");
+        }
+    }
+
+    #[test]
+    fn added_fields_count_once() {
+        let fields = owned(&["$.n", "AS", "n", "NUMERIC"]);
+        let once = index("ON JSON SCHEMA $.t TAG").with_fields(&fields);
+        assert_eq!(once, index("ON JSON SCHEMA $.t TAG $.n AS n NUMERIC"));
+        assert_eq!(once.with_fields(&fields), once);
+        let warning = once.with_fields(&owned(&["$.g", "GEO"])).warning();
+        let expected = "leaves out the index \"i\": The field type GEO is not supported";
+        assert_eq!(warning.as_deref(), Some(expected));
+    }
+}
