@@ -136,7 +136,7 @@ pub(crate) struct Cli {
     /// With --save: only the eventual keyspaces and the users, which needs no majority
     #[arg(long, requires = "save")]
     eventual_only: bool,
-    /// With --load: leave the users, settings and search indexes as they are
+    /// With --load: leave the users, settings and existing search indexes as they are
     #[arg(long, conflicts_with_all = ["servers", "command", "save"])]
     keys_only: bool,
     /// With --load: leave the passwords of these users as they are

@@ -94,6 +94,13 @@ fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> T {
 #[test]
 fn pages_equal_a_sorted_model_during_writes_expiry_a_resharding_and_a_failover() {
     let mut cluster = Cluster::start(3, FLAGS);
+    // The other nodes scan, so each page has parts of both kinds.
+    cluster.kill(0);
+    cluster.set_variable(0, "DRIFTLESS_ORDERED_KEYSPACES", "0,2-3");
+    cluster.restart(0);
+    cluster.await_caught_up(0);
+    let shown: Vec<String> = ask(&mut open(&cluster), cmd("CONFIG").arg("GET").arg("ordered-k*"));
+    assert_eq!(shown, ["ordered-keyspaces", "0,2-3"]);
     ring::settled(&cluster, 0);
     let mut pager = Pager::fill(&cluster, "majority");
     let load = Load::start(&[cluster.url(0), cluster.url(1)], 2, "other");

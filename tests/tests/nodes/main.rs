@@ -58,6 +58,7 @@ mod releases;
 mod restore;
 mod room;
 mod routine;
+mod search;
 mod settings;
 mod slips;
 mod statistics;

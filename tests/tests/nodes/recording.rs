@@ -33,6 +33,10 @@ const COMMANDS: &[&str] = &[
     "EVAL return(redis.call('incrby',KEYS[1],math.random(9))) 1 {k}number",
     "SMEMBERS {k}big",
     "SUNIONSTORE {k}copy {k}big {k}big",
+    "FT.CREATE hashes SCHEMA field TAG",
+    "FT.SEARCH hashes @field:{value}",
+    "FT.DROPINDEX hashes",
+    "KEYRANGE - +",
     "SCAN 0",
     "RANDOMKEY",
     "PUBLISH news hello",
@@ -107,7 +111,8 @@ fn has_entry(runs: &[PathBuf], is_wanted: impl Fn(&Entry<'_>) -> bool) -> bool {
 #[test]
 fn three_nodes_replay_to_the_same_hash_across_a_kill_and_a_restart() {
     let folder = folder("three");
-    let shape = "--partitions 4 --engines 2 --eventual 1 --max-disk 24mb --record".split(' ');
+    let shape = "--partitions 4 --engines 2 --eventual 1 --ordered-keyspaces 0 --max-disk 24mb";
+    let shape = shape.split(' ').chain(["--record"]);
     let mut cluster = Cluster::start(3, &shape.chain(folder.to_str()).collect::<Vec<_>>());
     let load = Load::start(&[0, 1, 2].map(|at| cluster.url(at)), 3, "load");
     load.progress(20);

@@ -24,7 +24,9 @@ const NOT_SHOWN: [&str; 9] = [
 
 /// The packages of Redis 8 load these for everybody, so such a line does not show that a client
 /// needs them. A key of a type that Driftless lacks ends the start.
-const BUNDLED_MODULES: [&str; 4] = ["redisbloom", "redisearch", "redistimeseries", "rejson"];
+const BUNDLED_MODULES: [&str; 4] = ["redisbloom", SEARCH_MODULE, "redistimeseries", "rejson"];
+/// It is built in, although it has no type of keys.
+const SEARCH_MODULE: &str = "redisearch";
 
 /// The last value of each directive, and all users.
 #[derive(Debug, Default)]
@@ -103,7 +105,7 @@ impl Config {
             }
         }
         for module in &self.modules {
-            if MODULE_TYPES.iter().any(|row| row.module == *module) {
+            if *module == SEARCH_MODULE || MODULE_TYPES.iter().any(|row| row.module == *module) {
                 tracing::info!("ignores loadmodule: the commands of {module} are built in");
             } else {
                 tracing::warn!("ignores loadmodule: the commands of {module} are missing");

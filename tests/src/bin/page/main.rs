@@ -4,6 +4,7 @@
 mod answers;
 mod backups;
 mod browser;
+mod indexes;
 mod keys;
 mod outages;
 mod portrait;
@@ -54,6 +55,8 @@ fn main() -> ExitCode {
     answers::check(&browser, &pictures);
     state("with backups");
     backups::check(&browser, &pictures);
+    state("with a search index");
+    indexes::check(&browser, &pictures);
     whoever_has_no_password(&browser, &pictures);
     println!("the page is as it should be; pictures are in {}", pictures.display());
     ExitCode::SUCCESS

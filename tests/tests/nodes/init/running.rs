@@ -66,6 +66,12 @@ fn applications_can_neither_flush_nor_configure() {
         ("ring set factor 1", "NOPERM"),
         ("client pause 1", "NOPERM"),
         ("exists a b", "2"),
+        ("module list", "search"),
+        ("ft.create books schema title text", "OK"),
+        ("ft.search books * limit 0 0", "0"),
+        ("ft.info books", "num_docs"),
+        ("ft._list", "books"),
+        ("ft.dropindex books dd", "OK"),
     ] {
         assert_has(&operator.ask_as_application(words), reply);
     }

@@ -29,6 +29,8 @@ struct Facts {
     info: String,
     /// The port of the primary, if it plays a Sentinel.
     monitored: String,
+    /// The reply to FT.INFO for its only index, `books`.
+    index: Option<Vec<u8>>,
 }
 
 impl Primary {
@@ -43,7 +45,8 @@ impl Primary {
                 while let Ok(count @ 1..) = link.read(&mut bytes) {
                     let text = String::from_utf8_lossy(&bytes[..count]);
                     let words: Vec<_> = text.lines().skip(2).step_by(2).collect();
-                    let Facts { info, monitored } = &*shared.lock().expect("no thread panics");
+                    let Facts { info, monitored, index } =
+                        &*shared.lock().expect("no thread panics");
                     let info = info.replace('#', &number.to_string());
                     let _ = link.write_all(&match words[..] {
                         ["AUTH", ..] => b"-WRONGPASS invalid username-password pair\r\n".to_vec(),
@@ -52,6 +55,8 @@ impl Primary {
                         ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main"] => {
                             arrays(&[&format!("127.0.0.1 {monitored}")])
                         }
+                        ["FT._LIST"] if index.is_some() => arrays(&["books"]),
+                        ["FT.INFO", "books"] => index.clone().expect("it was listed"),
                         ["PSYNC", ..] => {
                             let _ = tell.send((words.join(" "), link));
                             break;
@@ -67,6 +72,10 @@ impl Primary {
     /// Sets the lines of INFO.
     pub(super) fn tells(&self, lines: &[&str]) {
         self.facts.lock().expect("no thread panics").info = lines.join("\r\n");
+    }
+
+    pub(super) fn has_index(&self, info: Vec<u8>) {
+        self.facts.lock().expect("no thread panics").index = Some(info);
     }
 
     pub(super) fn monitors(&self, primary: &Self) {

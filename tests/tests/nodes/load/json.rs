@@ -32,7 +32,7 @@ pub(crate) fn rdb(encoding: u16, text: &str) -> Vec<u8> {
     file
 }
 
-fn snapshot(rdb: &[u8]) -> Vec<u8> {
+pub(super) fn snapshot(rdb: &[u8]) -> Vec<u8> {
     [format!("+FULLRESYNC one 0\r\n${}\r\n", rdb.len()).as_bytes(), rdb].concat()
 }
 
@@ -159,9 +159,8 @@ fn scans_read_documents_of_a_later_encoding_as_text() {
     assert!(why.contains("ReJSON-RL only in encoding 3"), "{why}");
 
     let dump = [format!("${}\r\n", payload.len()).as_bytes(), &payload, b"\r\n"].concat();
-    source.filter().replies = vec![("DUMP order", dump), ("FT._LIST", b"*1\r\n+orders\r\n".into())];
+    source.filter().replies = vec![("DUMP order", dump)];
     let follower = Tool::start(&node, &["follow", &source.address]);
-    follower.says(INDEX);
     follower.says("has scanned");
     Tool::start(&node, &["compare", &source.address]).ends(true, "Keys: 1.");
 

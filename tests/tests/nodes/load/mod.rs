@@ -5,6 +5,7 @@ mod cutover;
 mod follow;
 mod gentle;
 mod hosted;
+mod indexes;
 pub(crate) mod json;
 mod s3;
 mod whole;

@@ -75,6 +75,25 @@ fn documents_come_from_the_files_of_redis_and_go_into_the_dump() {
 }
 
 #[test]
+fn indexes_come_from_the_files_of_redis_and_go_into_the_dump() {
+    for (line, names) in [("", "parts"), (AOF, "parts later")] {
+        let dir = Dir::new();
+        dir.write("dump.rdb", sample("redis-8.8-search.rdb"));
+        write_aof(&dir, &arrays(["FT._CREATEIFNX later SCHEMA field TAG"]));
+        dir.write("appendonlydir/appendonly.aof.1.base.rdb", sample("redis-8.8-search.rdb"));
+        let server = dir.start(&format!("{line} --loadmodule /lib/redisearch.so"));
+        assert_has(&server.output(), "the commands of redisearch are built in");
+        assert_eq!(server.ask("save"), "OK");
+        let next = Dir::new();
+        next.write("dump.rdb", dir.read("dump.rdb"));
+        for server in [server, next.start("")] {
+            let answers = server.ask("ft._list; ft.search parts brass nocontent");
+            assert_eq!(answers, format!("{names} 1 part:1"));
+        }
+    }
+}
+
+#[test]
 fn a_dump_loads_in_full_whatever_maxmemory_is() {
     let dir = Dir::new();
     let fill = "eval redis.call('set','a',string.rep('x',3000000)) 0; set b 1; save";

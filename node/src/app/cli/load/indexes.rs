@@ -30,15 +30,12 @@ impl Indexes {
             found.is_some_and(|found| found.definition.is_ok() && !found.is_like(index))
         };
         self.usable().find(differs).map_or(Ok(()), |index| {
-            let way_out = "drop it with FT.DROPINDEX, or pass --keys-only";
+            let way_out = "drop it with FT.DROPINDEX, or keep it with --keys-only";
             Err(io::Error::other(format!("{}: {DIFFERS}: {way_out}", index.title())))
         })
     }
 
     pub(super) fn create(&self, cli: &Cli, tally: &mut Tally) -> io::Result<()> {
-        if cli.keys_only {
-            return Ok(());
-        }
         if cli.keyspace > 0 {
             for index in self.usable() {
                 eprintln!("Warning: leaves out {}: only keyspace 0 has indexes", index.title());
@@ -46,7 +43,8 @@ impl Indexes {
             return Ok(());
         }
         let connection = &mut connect(cli)?;
-        for index in self.usable() {
+        let kept = if cli.keys_only { indexes::list(connection)?.into_known() } else { Vec::new() };
+        for index in self.usable().filter(|index| indexes::named(&kept, &index.name).is_none()) {
             let answer = match indexes::create(connection, index) {
                 Ok(()) => Answer::Null,
                 Err(error) => Answer::Error(format!("the index is not created: {error}")),

@@ -1,0 +1,212 @@
+//! The definitions of search indexes in backups, in the files of Redis, and in migrations.
+
+use std::fs;
+use std::io::Write as _;
+use std::process::Command;
+
+use driftless_core::rdb::checksum;
+use driftless_tests::cluster::{Cluster, binary};
+
+use super::follow::{Primary, Tool, wait_for};
+use super::hosted::Hosted;
+use super::json::snapshot;
+use super::{Node, arrays, file};
+
+/// Search 2.10.5 has written its index `parts`.
+const SAMPLE: &str = "redis-8.8-search.rdb";
+const CREATE: &str = "ft.create books prefix 1 book: schema shelf tag title text";
+const QUERY: &str = "ft.search books @shelf:{top} nocontent";
+const FOUND: &str = "1 book:1";
+const PARTS_QUERY: &str = "ft.search parts @bin:{b} nocontent sortby grams desc";
+const PARTS_FOUND: &str = "2 part:2 part:1";
+
+fn fill(node: &Node) {
+    assert_eq!(node.ask(CREATE), "OK");
+    node.ask("hset book:1 shelf top title Moby");
+    node.ask("-n 3 set three 3");
+}
+
+/// The sample, with a change of the part of it that holds the indexes.
+fn changed_sample(change: impl FnOnce(&[u8]) -> Vec<u8>) -> Vec<u8> {
+    let sample = fs::read(file(SAMPLE)).expect("it is there");
+    // From the number of indexes up to the end of the last one.
+    let (head, rest) = sample.split_at(0x69);
+    let (indexes, rest) = rest.split_at(0x14A - 0x69);
+    let mut changed = [head, &change(indexes), &rest[..rest.len() - 8]].concat();
+    changed.extend(checksum(0, &changed).to_le_bytes());
+    changed
+}
+
+/// The index `parts` of the sample under another name of five bytes, with another metric.
+fn with_unknown_metric(indexes: &[u8], name: &[u8; 5]) -> Vec<u8> {
+    let mut index = indexes[2..].to_vec();
+    index[2..7].copy_from_slice(name);
+    index[0x111 - 0x6B] = 2;
+    index
+}
+
+#[test]
+fn each_format_of_a_backup_brings_the_indexes_back() {
+    let source = Node(Cluster::start_steady(1, &["--partitions=4"]));
+    let target = Node::start();
+    fill(&source);
+    for name in ["backup.resp", "backup.rdb", "backup.resp.gz", "backup.rdb.gz"] {
+        let path = source.write(name, b"");
+        let path = &*path.to_string_lossy();
+        assert!(source.cli(&["--save", path]).1);
+        target.ask("flushall");
+        // The second load finds the same index.
+        for _ in 0..2 {
+            let (said, is_loaded) = target.cli(&["--load", path]);
+            assert!(is_loaded && !said.contains("Warning"), "{name}: {said}");
+            assert_eq!(target.ask(QUERY), FOUND, "{name}");
+        }
+        target.ask("flushall");
+        target.ask("ft.create books schema year numeric");
+        let conflict = "the index \"books\": the server has an index of this name with another";
+        target.load(path.as_ref(), false, conflict);
+        assert_eq!(target.ask("dbsize"), "0");
+        assert!(target.cli(&["--load", path, "--keys-only"]).1);
+        assert_eq!(target.ask("dbsize"), "1");
+        assert!(target.ask("ft.info books").ends_with("year numeric"));
+    }
+}
+
+#[test]
+fn an_export_and_a_scan_save_the_indexes() {
+    let mut source = Hosted::start(&[]);
+    let target = Node::start();
+    fill(&source.node);
+    let path = target.write("backup.rdb", b"");
+    let check = |mut command: Command| {
+        let output = command.arg(&path).output().expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        target.ask("flushall");
+        target.load(&path, true, "Keys: 2.");
+        assert_eq!(target.ask(QUERY), FOUND);
+    };
+    let mut save = Command::new(binary());
+    save.args(["cli", "-p", source.address.trim_start_matches("127.0.0.1:"), "--save"]);
+    check(save);
+    source.node.0.stop(0);
+    let mut export = Command::new(binary());
+    export.arg("export").arg(source.node.0.data_dir(0)).arg("--output");
+    check(export);
+}
+
+#[test]
+fn an_rdb_file_of_redis_gives_the_indexes_that_are_certain_and_names_the_others() {
+    let node = Node::start();
+    let three = changed_sample(|one| {
+        let [before, behind] = [b"first", b"third"].map(|name| with_unknown_metric(one, name));
+        [&[2, 3], &before[..], &one[2..], &behind[..]].concat()
+    });
+    let path = node.write("dump.rdb", &three);
+    node.load(&path, true, "leaves out the index \"first\": its record in the RDB file cannot");
+    node.load(&path, true, "leaves out the index \"third\"");
+    assert_eq!(node.ask("ft._list"), "parts");
+    assert_eq!(node.ask(PARTS_QUERY), PARTS_FOUND);
+    let definition = "create_arguments parts ON JSON PREFIX 1 part: SCORE 1 SCHEMA \
+        $.name AS name TEXT WEIGHT 1 $.bins[*] AS bin TAG $.grams AS grams NUMERIC SORTABLE UNF \
+        $.shape AS shape VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
+    let info = node.ask("ft.info parts");
+    assert!(info.ends_with(definition), "{info}");
+}
+
+#[test]
+fn an_aof_leaves_the_indexes_of_its_end() {
+    let node = Node::start();
+    let aof = arrays(&[
+        "SELECT 0",
+        "FT._CREATEIFNX flushed SCHEMA t TEXT",
+        "FLUSHALL",
+        "FT._CREATEIFNX dropped SCHEMA t TEXT",
+        "FT._CREATEIFNX books PREFIX 1 book: SCHEMA title TEXT",
+        "FT._CREATEIFNX places SCHEMA at GEO",
+        "MULTI",
+        "FT._DROPINDEXIFX dropped",
+        "HSET book:1 shelf top",
+        "EXEC",
+        "FT._ALTERIFNX books SCHEMA ADD shelf TAG",
+        "SELECT 1",
+        "FLUSHDB",
+    ]);
+    let warning = "leaves out the index \"places\": The field type GEO is not supported";
+    node.load(&node.write("appendonly.aof", &aof), true, warning);
+    assert_eq!(node.ask("ft._list"), "books");
+    assert_eq!(node.ask(QUERY), FOUND);
+}
+
+#[test]
+fn a_follower_takes_indexes_from_the_snapshot_and_the_stream() {
+    let primary = Primary::start();
+    let node = Node::start();
+    let follower = Tool::start(&node, &["follow", "--read-only", &primary.address]);
+    let sample = fs::read(file(SAMPLE)).expect("it is there");
+    let mut link = primary.serve("PSYNC ? -1", &[&snapshot(&sample)]);
+    let mut send = |lines: &[&str]| link.write_all(&arrays(lines)).expect("the follower reads");
+    wait_for(&node, PARTS_QUERY, PARTS_FOUND);
+    send(&[
+        "MULTI",
+        "FT._CREATEIFNX books PREFIX 1 book: SCHEMA title TEXT",
+        "HSET book:1 shelf top",
+        "EXEC",
+        "FT.DROPINDEX parts DD",
+        "FT._CREATEIFNX places SCHEMA at GEO",
+        "FT._ALIASADDIFNX novels books",
+        "FT._ALTERIFNX books SCHEMA ADD shelf TAG",
+    ]);
+    wait_for(&node, QUERY, FOUND);
+    assert_eq!(node.ask("ft._list"), "books");
+    assert_eq!(node.ask("exists part:1 part:2 plain"), "1");
+    follower.says("leaves out the index \"places\": The field type GEO is not supported");
+    follower.says("leaves out FT.ALIASADD \"novels\"");
+    send(&["FLUSHALL", "FT.CREATE last SCHEMA t TAG"]);
+    wait_for(&node, "ft._list", "last");
+}
+
+#[test]
+fn a_follower_asks_for_the_definition_that_the_snapshot_does_not_reveal() {
+    let primary = Primary::start();
+    let node = Node::start();
+    primary.has_index(info_of_redis("TAG SEPARATOR ,"));
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let rdb = changed_sample(|one| [&one[..2], &with_unknown_metric(one, b"books")].concat());
+    let stream = arrays(&["HSET book:1 shelf top"]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb), &stream]);
+    wait_for(&node, QUERY, FOUND);
+}
+
+/// The reply of Redis to FT.INFO, for an index on `book:` with the field `shelf`.
+fn info_of_redis(field: &str) -> Vec<u8> {
+    let start = b"*6\r\n+index_name\r\n+books\r\n+index_definition\r\n\
+                  *6\r\n+key_type\r\n+HASH\r\n+default_score\r\n$1\r\n1\r\n+prefixes\r\n";
+    let field = arrays(&[&format!("identifier shelf attribute shelf type {field}")]);
+    [start, &*arrays(&["book:"]), b"+attributes\r\n*1\r\n", &field].concat()
+}
+
+#[test]
+fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
+    let source = Hosted::start(&[]);
+    let node = Node::start();
+    let compare = |says| Tool::start(&node, &["compare", &source.address]).ends(false, says);
+    node.ask("ft.create books schema year numeric");
+    node.ask("ft.create surplus schema year numeric");
+    source.node.ask("hset book:1 shelf top");
+    source.filter().replies = vec![
+        ("FT._LIST", b"*2\r\n+books\r\n+places\r\n".into()),
+        ("FT.INFO books", info_of_redis("TAG SEPARATOR , SORTABLE")),
+        ("FT.INFO places", info_of_redis("GEO")),
+    ];
+    compare("the index \"books\": the definitions differ");
+    compare("the index \"surplus\": only the target has it");
+
+    let follower = Tool::start(&node, &["follow", &source.address]);
+    follower.says("has scanned");
+    follower.says("leaves out the index \"places\": The field type GEO is not supported");
+    assert_eq!(node.ask("ft._list"), "books");
+    assert_eq!(node.ask(QUERY), FOUND);
+    compare("the index \"places\": the target lacks it (The field type GEO is not supported)");
+    source.filter().replies[0].1 = b"*1\r\n+books\r\n".into();
+    Tool::start(&node, &["compare", &source.address]).ends(true, "Both sides are equal");
+}
