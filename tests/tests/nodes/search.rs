@@ -190,12 +190,13 @@ fn the_status_and_the_metrics_show_each_index_whatever_its_name_is() {
 fn an_index_without_memory_is_a_problem_and_a_line_of_the_log() {
     let cluster = Cluster::start_steady(1, &["--maxmemory=8mb", "--fsync=never"]);
     let client = &mut client(&cluster, 0);
-    // Each word is new, so the index needs many times the memory of the keys.
+    // Each word is new, and is in each field. So the index needs many times the memory of the keys.
     for key in 0..200 {
         let words: Vec<_> = (0..2_000).map(|word| format!("w{key}x{word}")).collect();
         client.hset::<_, _, _, ()>(key, "text", words.join(" ")).unwrap();
     }
-    command("FT.CREATE large SCHEMA text TEXT").exec(client).unwrap();
+    let fields: Vec<_> = (0..16).map(|number| format!("text AS t{number} TEXT")).collect();
+    command(&format!("FT.CREATE large SCHEMA {}", fields.join(" "))).exec(client).unwrap();
     until("the status names the index", || {
         let (code, said) = run(&cluster, &["status"], "");
         (code == 1 && said.contains("node 1 has no memory for the index \"large\"")).then_some(())

@@ -30,8 +30,8 @@ fn fill(node: &Node) {
 fn changed_sample(change: impl FnOnce(&[u8]) -> Vec<u8>) -> Vec<u8> {
     let sample = fs::read(file(SAMPLE)).expect("it is there");
     // From the number of indexes up to the end of the last one.
-    let (head, rest) = sample.split_at(0x69);
-    let (indexes, rest) = rest.split_at(0x14A - 0x69);
+    let (head, rest) = sample.split_at(0x68);
+    let (indexes, rest) = rest.split_at(0x14A - 0x68);
     let mut changed = [head, &change(indexes), &rest[..rest.len() - 8]].concat();
     changed.extend(checksum(0, &changed).to_le_bytes());
     changed
@@ -41,7 +41,7 @@ fn changed_sample(change: impl FnOnce(&[u8]) -> Vec<u8>) -> Vec<u8> {
 fn with_unknown_metric(indexes: &[u8], name: &[u8; 5]) -> Vec<u8> {
     let mut index = indexes[2..].to_vec();
     index[2..7].copy_from_slice(name);
-    index[0x111 - 0x6B] = 2;
+    index[0x111 - 0x6A] = 2;
     index
 }
 
