@@ -10,6 +10,7 @@ use driftless::disk::create_directory;
 use driftless::link::REMOVED;
 use driftless::settings::{EventualKeyspaces, Value as _, find};
 use driftless_core::config::Fsync;
+use driftless_core::placement::KeyspaceSet;
 use indicatif::ProgressFinish;
 use tokio::runtime::{Builder, Runtime};
 
@@ -48,6 +49,9 @@ pub(crate) struct Start {
     eventual: Option<EventualKeyspaces>,
     #[arg(long, value_name = "WHEN", help = find("fsync").help(), value_parser = Fsync::parser())]
     fsync: Option<Fsync>,
+    #[arg(long, value_name = find("ordered-keyspaces").value)]
+    #[arg(help = find("ordered-keyspaces").help(), value_parser = KeyspaceSet::parser())]
+    ordered_keyspaces: Option<KeyspaceSet>,
     #[command(flatten)]
     tls: LocalFiles,
     /// Port of the first node for Redis clients; the other nodes use the next ports [default:

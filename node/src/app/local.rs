@@ -70,6 +70,9 @@ pub(crate) struct LocalCluster {
     pub(crate) eventual: EventualKeyspaces,
     /// When writes are forced to disk.
     pub(crate) fsync: String,
+    /// The keyspaces with ordered names. Without it, the nodes inherit the variable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ordered_keyspaces: Option<String>,
     /// Whether the nodes follow the recipe `primary`, with node 1 as the primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) primary: bool,
@@ -271,6 +274,9 @@ impl LocalCluster {
         flag("partitions", self.partitions.to_string());
         flag("engines", self.engines.to_string());
         flag("fsync", self.fsync.clone());
+        if let Some(keyspaces) = &self.ordered_keyspaces {
+            flag("ordered-keyspaces", keyspaces.clone());
+        }
         flag("bind", "127.0.0.1".to_owned());
         flag("port", this.port.to_string());
         flag("gossip-port", this.gossip_port.to_string());

@@ -71,7 +71,7 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
             "unicode",
         ],
     ),
-    ("data", &["inbox", "log", "s3", "status", "usage", "value"]),
+    ("data", &["inbox", "indexes", "log", "s3", "status", "usage", "value"]),
     ("settings", &["settings"]),
     (
         "service",

@@ -52,6 +52,7 @@ fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
         engines: settings.shared.engines,
         eventual: wanted.eventual.unwrap_or_default(),
         fsync: settings.own.fsync.show(),
+        ordered_keyspaces: wanted.ordered_keyspaces.map(|it| it.show()),
         tls: wanted.tls.absolute()?,
         founders: nodes,
         primary: wanted.primary,
@@ -122,8 +123,8 @@ fn agree(mut before: LocalCluster, wanted: &Start, dir: &Path) -> Result<LocalCl
     Ok(before)
 }
 
-/// Takes over the settings that nodes read at their start. While nodes run, another `fsync` or
-/// `first-port` is ignored with a warning, and other engines or TLS files are an error.
+/// Takes over the settings that nodes read at their start. While nodes run, other engines or TLS
+/// files are an error, and any other change is ignored with a warning.
 fn change(cluster: &mut LocalCluster, wanted: &Start, dir: &Path) -> Result<(), Failure> {
     let runs = cluster.nodes.iter().any(LocalNode::is_running);
     let allow = |name: &str| {
@@ -147,6 +148,13 @@ fn change(cluster: &mut LocalCluster, wanted: &Start, dir: &Path) -> Result<(), 
         && allow_or_warn("fsync")
     {
         cluster.fsync = fsync;
+    }
+    let ordered = wanted.ordered_keyspaces.map(|it| it.show());
+    if ordered.is_some()
+        && ordered != cluster.ordered_keyspaces
+        && allow_or_warn("ordered-keyspaces")
+    {
+        cluster.ordered_keyspaces = ordered;
     }
     let mut tls = wanted.tls.absolute()?;
     // A flag that is left out does not open the doors.

@@ -242,6 +242,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         engines: 1,
         eventual: EventualKeyspaces(KeyspaceSet::default().with(EVENTUAL)),
         fsync: "always".to_owned(),
+        ordered_keyspaces: None,
         variables: Vec::new(),
         tls: LocalFiles::default(),
         nodes,

@@ -7,8 +7,8 @@
 //! | part | items |
 //! |---|---|
 //! | record | its place in the file, the number of indexes, and each index |
-//! | index | name, flags, the number of fields, each field, the type of keys, the prefixes, the score |
-//! | field | name, the path if it has one, type, options, place for sorting, and what its type needs |
+//! | index | name, flags, number of fields, each field, type of keys, prefixes, score |
+//! | field | name, path if any, type, options, place for sorting, what its type needs |
 
 use driftless_core::rdb::{ModuleId, Piece, Source};
 
