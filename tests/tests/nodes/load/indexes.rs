@@ -38,7 +38,7 @@ fn changed_sample(change: impl FnOnce(&[u8]) -> Vec<u8>) -> Vec<u8> {
 }
 
 /// The index `parts` of the sample under another name of five bytes, with another metric.
-fn with_unknown_metric(indexes: &[u8], name: &[u8; 5]) -> Vec<u8> {
+fn with_unknown_metric(indexes: &[u8], name: &[u8]) -> Vec<u8> {
     let mut index = indexes[2..].to_vec();
     index[2..7].copy_from_slice(name);
     index[0x111 - 0x6A] = 2;
