@@ -147,5 +147,7 @@ crate::tally::counted! {
         FinalProbeFailed,
         /// The first write of a migration cannot reach partition 0, which has to record it.
         MigrationUnrecorded,
+        /// A scenario uses an index or a query outside the vocabulary of the model.
+        QueryUnknown,
     }
 }

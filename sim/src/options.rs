@@ -200,8 +200,8 @@ pub struct Workload {
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
     /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide`, `shortages`, `whole_driver` and
-    /// `documents`.
+    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide`, `shortages`, `whole_driver`,
+    /// `documents`, `search` and `ordered_names`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -269,6 +269,10 @@ pub(crate) struct TransactionMix {
     pub(crate) whole_driver: bool,
     /// Whether the clients of the model use JSON documents too.
     pub(crate) documents: bool,
+    /// Whether further clients define search indexes, and write and search their keys.
+    pub(crate) search: bool,
+    /// Whether most nodes keep the names of the model's keys in order.
+    pub(crate) ordered_names: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -469,6 +473,11 @@ impl Workload {
         self.transaction_mix().documents
     }
 
+    /// Whether further clients define search indexes, and write and search their keys.
+    pub fn has_search(&self) -> bool {
+        self.transaction_mix().search
+    }
+
     pub(crate) fn transaction_mix(&self) -> TransactionMix {
         TransactionMix {
             share: self.transactions % 1_000,
@@ -479,6 +488,8 @@ impl Workload {
             shortages: self.transactions / 1_000_000_000 % 10 == 1,
             whole_driver: self.transactions / 10_000_000_000 % 10 == 1,
             documents: self.transactions / 100_000_000_000 % 10 == 1,
+            search: self.transactions / 1_000_000_000_000 % 10 == 1,
+            ordered_names: self.transactions / 10_000_000_000_000 % 10 == 1,
         }
     }
 
@@ -492,7 +503,9 @@ impl Workload {
             + u64::from(mix.cluster_wide) * 100_000_000
             + u64::from(mix.shortages) * 1_000_000_000
             + u64::from(mix.whole_driver) * 10_000_000_000
-            + u64::from(mix.documents) * 100_000_000_000;
+            + u64::from(mix.documents) * 100_000_000_000
+            + u64::from(mix.search) * 1_000_000_000_000
+            + u64::from(mix.ordered_names) * 10_000_000_000_000;
     }
 }
 

@@ -157,6 +157,12 @@ crate::tally::counted! {
         DocumentInResharding,
         /// A leader evicts a document.
         DocumentEvicted,
+        /// The hits of a search are compared with the model.
+        HitsCompared,
+        /// The same with several partitions.
+        HitsComparedAcross,
+        /// A replica needs more than one turn to build an index.
+        IndexBuilding,
     }
 }
 

@@ -69,6 +69,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which those clients also use JSON documents.
     #[arg(long)]
     documents: bool,
+    /// Plays only the seeds in which clients search indexes.
+    #[arg(long)]
+    search: bool,
     /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
     #[arg(long)]
     accepted_loss: bool,
@@ -147,6 +150,7 @@ impl Swarm {
                 && (!self.backups || options.workload.backups > 0)
                 && (!self.modelled || options.workload.modelled > 0)
                 && (!self.documents || options.workload.has_documents())
+                && (!self.search || options.workload.has_search())
                 && (!self.lost_writes || options.may_lose_writes())
                 && (!self.scripts || options.workload.scripts > 0)
         })
@@ -203,6 +207,7 @@ impl Swarm {
         self.changes.words().is_empty()
             && !chooses.contains(&true)
             && !self.documents
+            && !self.search
             && !self.lost_writes
             && !self.older_nodes
             && !self.slow_links

@@ -74,7 +74,8 @@ pub(crate) use answers::{
     sizes, stays_connected, strictly_serializable, timers, ttl_kept, victims,
 };
 pub(crate) use cluster::{
-    arrivals_fit, catches_up, majority_goes_on, older_node, short_turns, within_budget,
+    arrivals_fit, catches_up, index_is_derived, majority_goes_on, older_node, short_turns,
+    within_budget,
 };
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,

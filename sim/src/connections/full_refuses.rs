@@ -2,6 +2,7 @@
 //! [`FullRefuses`](crate::check::full_refuses) and [`HardLimit`](hard_limit).
 
 use driftless_core::ring::{Ack, Level, Ring};
+use driftless_core::store::IndexState;
 use driftless_core::{Key, NodeId};
 
 use crate::check::full_refuses::{NAME, needs_no_room};
@@ -71,9 +72,19 @@ impl Clients<'_> {
         if reply.starts_with(b"-OOM")
             && let Some(spec) = self.connections[client].pending.front().and_then(|it| it.sent.spec)
             && needs_no_room(spec)
+            && !(spec.name.starts_with("ft.") && self.has_starved_index())
         {
             self.report_violation(NAME, format!("`{}` gets OOM, but grows no key", spec.name));
         }
+    }
+
+    /// Whether a replica has given up an index, because that did not fit.
+    fn has_starved_index(&self) -> bool {
+        let machines = &*self.machines;
+        let views_of = |node| machines.partitions().filter_map(move |id| machines.view(node, id));
+        (0..machines.nodes.len())
+            .flat_map(views_of)
+            .any(|view| view.store().indexes().any(|it| it.state == IndexState::OutOfMemory))
     }
 
     /// A node with this memory limit has finished a turn.

@@ -313,6 +313,7 @@ impl Connections {
             // A run without a workload is a scenario, whose clients may select those keyspaces.
             follows_logs: workload.modelled + workload.caches > 0
                 || workload.mixed_commands
+                || workload.has_search()
                 || workload.clients == 0,
         }
     }

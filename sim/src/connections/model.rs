@@ -1,9 +1,12 @@
 //! Shows answers and logs to the model of all commands.
 
+use driftless_core::command::spec::flag;
 use driftless_core::ring::Level;
 use driftless_core::{Epoch, NodeId};
 
+use crate::check::as_modelled::searches::Exchange;
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
+use crate::check::model::database::indexes::INDEXED;
 use crate::check::{Moment, short_cursors, strictly_serializable};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
@@ -57,6 +60,7 @@ impl Clients<'_> {
             rows,
         );
         self.report_finding(verdict);
+        self.check_search(client, pending, answer);
         if let Some((missed, what)) = self.connections.model.missed.take() {
             match self.excuse_timeout(node, &missed) {
                 Some(reason) => reason.count(),
@@ -68,6 +72,30 @@ impl Clients<'_> {
         {
             self.connections.model.rests(client as u32, engine.ring().partitioning());
         }
+    }
+
+    /// Checks the reply to a command on an index.
+    fn check_search(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
+        let Some((spec, words)) = pending.sent.spec.zip(pending.sent.words.as_ref()) else {
+            return;
+        };
+        let is_indexed = pending.uses.keyspaces().all(|it| it.0 == INDEXED);
+        if !spec.name.starts_with("ft.") || !is_indexed || !self.connections.follows_logs {
+            return;
+        }
+        // A query follows the earlier writes of its connection.
+        let written = self.connections[client].write_answered_at.filter(|_| !spec.has(flag::WRITE));
+        let began = written.unwrap_or(0).max(pending.since);
+        let since = Moment(began.saturating_sub(self.staleness(client).unwrap_or_default().0));
+        let verdict = self.connections.model.searched(Exchange {
+            client,
+            since,
+            answered: Moment(self.machines.now),
+            words: words.clone(),
+            answer: answer.to_vec(),
+            is_write: spec.has(flag::WRITE),
+        });
+        self.report_finding(verdict);
     }
 
     /// Checks the cursors in the reply to a command that was `sent` then.

@@ -14,6 +14,7 @@ mod length;
 mod modelled;
 mod pressure;
 mod scripts;
+mod searches;
 mod slow_links;
 mod small;
 pub mod stream;
@@ -138,6 +139,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     let documents =
         Chance::new(root, stream::DOCUMENTS).chance(1, 3) && options.workload.modelled > 0;
     options.workload.change_transaction_mix(|mix| mix.documents = documents);
+    searches::draw(&mut Chance::new(root, stream::SEARCHES), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));
 }

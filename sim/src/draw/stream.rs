@@ -132,6 +132,8 @@ pub(crate) const FULL_DISK: u64 = 906;
 pub(crate) const LATE_VOLUMES: u64 = 937;
 /// Whether the clients of the model use JSON documents.
 pub(crate) const DOCUMENTS: u64 = 1_090;
+/// Whether clients search, and whether nodes keep their names in order.
+pub(crate) const SEARCHES: u64 = 1_100;
 /// What happens to the files of stopped nodes, from this number on by the moment.
 pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.

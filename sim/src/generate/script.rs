@@ -36,7 +36,7 @@ pub fn library_payload() -> Bytes {
 }
 
 /// Commands within EVAL or one of its relatives. `key` routes the script.
-pub(super) fn wrap(name: &str, body: &Body, key: &[u8], calls: &[Command]) -> Command {
+pub(crate) fn wrap(name: &str, body: &Body, key: &[u8], calls: &[Command]) -> Command {
     let script = match name.trim_end_matches("_RO") {
         "EVAL" => body.text.as_str(),
         "EVALSHA" => &body.sha,

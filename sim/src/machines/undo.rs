@@ -7,6 +7,7 @@ use driftless_core::{FileId, Keyspace};
 
 use crate::check::as_modelled::keys_in;
 use crate::check::as_modelled::undos::{Share, Undo};
+use crate::check::model::database::indexes::INDEXED;
 use crate::generate::KEYSPACES;
 use crate::machines::Context;
 use crate::machines::export::{Source, survey};
@@ -32,11 +33,14 @@ impl Context<'_> {
             knows_all,
             has_copies,
         };
-        let undos = KEYSPACES.map(undo);
+        // A run without a workload is a scenario, whose clients may define indexes.
+        let workload = &self.options.workload;
+        let indexed = (workload.has_search() || workload.clients == 0).then_some(INDEXED);
+        let undos: Vec<_> = KEYSPACES.into_iter().chain(indexed).map(undo).collect();
         for undo in &undos {
             self.trace.note(self.machines.now, format_args!("{undo}"));
         }
-        undos.into()
+        undos
     }
 }
 

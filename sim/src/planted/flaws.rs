@@ -211,6 +211,12 @@ const WITNESSES: &[Witness] = &[
     witness!(UnheardLifeResumes, "RepairIsNew", "repair/a_disk_resumes_only_before_a_witness"),
     witness!(NoticeHasNoTimer, "NoStepIsMissed", "replication/followers_learn_of_a_commit"),
     witness!(ReplyLeavesWithoutNotice, "NoStepIsMissed", "replication/followers_learn_of_a_commit"),
+    witness!(QueryPassesNotedKeys, "QueryEqualsScan", "search/a_search_sees_a_large_transaction"),
+    witness!(IndexKeepsRemovedKeys, "IndexIsDerived", "search/an_index_follows_expiry_and_deletes"),
+    witness!(IndexOutlivesFlush, "IndexIsDerived", "search/an_index_returns_with_an_undone_flush"),
+    witness!(IndexScanEndsEarly, "IndexIsDerived", "search/a_search_follows_a_failover"),
+    witness!(SearchSkipsFailedPartition, "QueryEqualsScan", "search/a_search_fails_without_one_partition"),
+    witness!(DroppedIndexResharded, "AsModelled", "search/the_last_index_is_dropped_during_a_resharding"),
 ];
 
 thread_local! {

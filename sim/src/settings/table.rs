@@ -304,6 +304,8 @@ const WORKLOAD: &[Row] = &[
     row!("modelled", workload.modelled),
     row!("mixed_commands", workload.mixed_commands),
     mix_row!("documents", documents),
+    mix_row!("search", search),
+    mix_row!("ordered_names", ordered_names),
     row!("lost_answers", workload.lost_answers),
     row!("client_patience", workload.patience as Time),
     special("eventual_clients", |it| Some(it.workload.eventual?.clients.show()), set_eventual),

@@ -13,6 +13,7 @@ mod notices;
 pub(crate) mod observers;
 mod per_client;
 pub(crate) mod queues;
+mod searches;
 pub(crate) mod subscribers;
 mod timers;
 
@@ -131,6 +132,7 @@ workloads! {
     timers: Timers = empty,
     balanced: Balanced = empty,
     driver: Driver = driver::Driver::new,
+    searches: Searches = empty,
 }
 
 impl Workloads {

@@ -18,7 +18,7 @@ use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
 /// A script may loop until its step limit, if that is no higher than this.
-const MOST_STEPS: u64 = 100_000;
+pub(super) const MOST_STEPS: u64 = 100_000;
 
 /// The generator of these clients, and the state of their connections.
 #[derive(Debug)]
@@ -108,7 +108,8 @@ impl Modelled {
         let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));
         let users = (0..if chance.chance(1, 3) { 8 } else { 0 }).map(|number| {
             let head = ["ACL", "SETUSER", &format!("m{number}"), "reset", "on", "nopass"];
-            [head.map(Vec::from).to_vec(), generator.of_rule("user", chance, 0)].concat()
+            let rule = if workload.has_search() { "searching_user" } else { "user" };
+            [head.map(Vec::from).to_vec(), generator.of_rule(rule, chance, 0)].concat()
         });
         let users = users.collect();
         let stages = PerClient::default();
@@ -143,7 +144,12 @@ impl Modelled {
             let define = &self.users[chance.index(self.users.len())];
             let log_in = |name: &[u8]| vec!["AUTH".into(), name.to_vec(), "any".into()];
             let dry_run = vec!["ACL".into(), "DRYRUN".into(), define[2].clone()];
-            let dry_run = [dry_run, generator.on_keys(chance, now)].concat();
+            let tried = if clients.options.workload.has_search() && chance.chance(1, 2) {
+                generator.of_rule("on_index", chance, now)
+            } else {
+                generator.on_keys(chance, now)
+            };
+            let dry_run = [dry_run, tried].concat();
             vec![log_in(b"default"), define.clone(), dry_run, log_in(&define[2])]
         } else if self.of_queues.first() == Some(&client) {
             if chance.chance(1, 2) { generator.feed(chance, now) } else { Vec::new() }

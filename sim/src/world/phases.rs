@@ -25,6 +25,7 @@ use crate::world::final_checks::audience::check_audience;
 use crate::world::final_checks::backups::check_backups;
 use crate::world::final_checks::caches::check_caches;
 use crate::world::final_checks::caught_up::check_caught_up;
+use crate::world::final_checks::indexes::check_indexes;
 use crate::world::final_checks::journals::check_journals;
 use crate::world::final_checks::leaders::check_leaders;
 use crate::world::final_checks::locks::check_locks;
@@ -251,6 +252,7 @@ impl World {
         clients!(self).check_model();
         self.judge_undos();
         self.checkers.at_end(Moment(self.machines.now));
+        check_indexes(self);
         check_subscribers(self);
         check_caches(self);
         check_queues(self);

@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use driftless_core::config::{Bug, Flaw, Fsync, Timing};
 use driftless_core::extra::ExtraConfig;
+use driftless_core::ids::Keyspace;
+use driftless_core::placement::KeyspaceSet;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery, Span};
 
 use crate::check::Moment;
+use crate::check::model::database::indexes::INDEXED;
 use crate::check::within_budget;
 use crate::disk::Cut;
+use crate::generate::KEYSPACES;
 use crate::machines::chances::Concern;
 use crate::machines::node::Input;
 use crate::machines::setup::placement_of;
@@ -143,6 +147,12 @@ impl World {
         // Other leases keep their length, so that faults can aim at their end.
         extra.shortest_lease = (timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
         extra.synced_end = self.machines.nodes[node].threads[thread].disk.synced_end;
+        // Most runs of a node keep their names in order, so a page has steps of both kinds.
+        let run = node + self.machines.nodes[node].boot as usize;
+        if self.options.workload.transaction_mix().ordered_names && !run.is_multiple_of(4) {
+            let keyspaces = KEYSPACES.into_iter().chain([INDEXED]).map(Keyspace);
+            extra.ordered_keyspaces = keyspaces.fold(KeyspaceSet(0), KeyspaceSet::with);
+        }
         extra.flaw = crate::planted::flaws::planted();
         extra
     }

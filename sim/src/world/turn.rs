@@ -15,7 +15,8 @@ use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
 use crate::check::{
-    Moment, arrivals_fit, committed_immutable, short_turns, state_equal, within_budget,
+    Moment, arrivals_fit, committed_immutable, index_is_derived, short_turns, state_equal,
+    within_budget,
 };
 use crate::coverage::Situation;
 use crate::hash::ByteHash;
@@ -227,6 +228,7 @@ impl World {
             let changed = engine.finished().iter().copied();
             self.checkers.after_turn(at, place, engine, changed, out);
         }
+        let wrong_index = index_is_derived::after_turn(node, engine, turns);
         for &id in engine.finished() {
             self.checkers.ask_outdated_leaders(id, |NodeId(number)| {
                 let node = number as usize - 1;
@@ -245,6 +247,9 @@ impl World {
             if let Some(what) = arrivals_fit::judge(node, engines, &self.options) {
                 self.report_violation(arrivals_fit::NAME, what);
             }
+        }
+        if let Some(what) = wrong_index {
+            self.report_violation(index_is_derived::NAME, what);
         }
         clients!(self).follow_logs(node, thread, turns.is_multiple_of(COMPARE_EVERY));
         clients!(self).follow_logins((node, thread), &out.events);

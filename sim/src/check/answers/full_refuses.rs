@@ -1,6 +1,7 @@
 //! **`FullRefuses`**: while a replica is on a full node, no node accepts a write that grows its
 //! partition. Reads, deletes and changes of a TTL never get `OOM`. A full disk counts only if the
 //! write needs it: in an eventual partition, at the ack level `all`, or for a majority.
+//! A search gets `OOM` only if a replica has given up an index.
 //!
 //! A node is full by the sizes of its stores and the limits of the nemesis, whatever it reports.
 //!

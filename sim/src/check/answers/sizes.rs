@@ -40,7 +40,7 @@ struct Series {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Sample {
-    /// The bytes of its keys, and those together with old keys and entries in memory.
+    /// The bytes of its keys and indexes, and those together with old keys and entries in memory.
     keys: u64,
     all: u64,
     /// The bytes of the keys that count towards its limits in any case.
@@ -78,7 +78,8 @@ impl Sizes {
         for view in engine.partitions().filter_map(|id| engine.view(id)) {
             let id = view.partition;
             let state = (view.term, view.applied);
-            let own = view.store().live_memory() as u64;
+            let stored = view.store().live_memory() as u64;
+            let own = stored + view.store().index_memory() as u64;
             let newest = self.newest.entry(id).or_default();
             if view.role == Role::Leader && view.has_caught_up() && state >= newest.0 {
                 *newest = (state, own);
@@ -89,7 +90,7 @@ impl Sizes {
             if !engine.ring().reshard().is_some_and(|reshard| reshard.to.has(id)) {
                 // A follower of a cache may be catching up.
                 let leads = view.role == Role::Leader && view.has_caught_up();
-                least += if leads || capacity.policy == Policy::NoEviction { own } else { 0 };
+                least += if leads || capacity.policy == Policy::NoEviction { stored } else { 0 };
                 keys += if series.owed.contains_key(&id) { own.min(newest.1) } else { own };
                 all +=
                     own.max(newest.1) + if view.applied < view.last { view.log_bytes } else { 0 };

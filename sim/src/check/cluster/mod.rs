@@ -3,6 +3,7 @@
 pub(crate) mod arrivals_fit;
 pub(crate) mod catches_up;
 pub mod false_suspicion;
+pub(crate) mod index_is_derived;
 pub mod life_grows;
 pub mod liveness;
 pub(crate) mod majority_goes_on;

@@ -157,9 +157,8 @@ fn of_server(name: &str, words: &[&str]) -> Answer {
             names(&["pfadd", "pfcount", "pfmerge"])
         }
         ("command|list", [_, "PATTERN", "XRE*"]) => names(&["xread", "xreadgroup", "xrevrange"]),
-        ("command|list", [_, "MODULE", _]) | ("module|list", _) | ("latency|history", ["none"]) => {
-            names(&[])
-        }
+        ("command|list", [_, "MODULE", _]) | ("latency|history", ["none"]) => names(&[]),
+        ("module|list", _) => Answer::array([("ReJSON", 20_803), ("search", 21_005)].map(module)),
         ("acl|cat", ["none"]) | ("acl|genpass", ["0" | "5000"]) | ("slowlog|get", ["-2"]) => ERROR,
         ("command|getkeys", _) => keys_of(words),
         ("pubsub|numsub" | "pubsub|shardnumsub", ["none"] | []) => Answer::OneOf(vec![
@@ -196,4 +195,14 @@ fn slot(key: &[u8]) -> Answer {
         .iter()
         .fold(0, |sum, byte| (0..8).fold(sum ^ u16::from(*byte) << 8, shift));
     Answer::Integer((sum % 16_384).into())
+}
+
+/// A module of Redis whose commands are built in.
+fn module((name, version): (&str, i64)) -> Answer {
+    Answer::map([
+        ("name", Answer::bulk(name)),
+        ("ver", Answer::Integer(version)),
+        ("path", Answer::bulk("")),
+        ("args", Answer::array([])),
+    ])
 }

@@ -6,6 +6,7 @@ pub mod database;
 pub(crate) mod notifications;
 pub(crate) mod permissions;
 pub mod register_model;
+pub(crate) mod search;
 pub mod wall_clocks;
 
 pub use crate::compat::model::*;

@@ -129,6 +129,10 @@ impl Rules {
         if !spec.keys_in(&args).all(|(at, key)| self.has_key(&words[at], needs(spec, key, words))) {
             return Some(Denial::Key);
         }
+        if spec.name == "ft.create" && !prefixes_in(words).iter().all(|it| self.reads_all_with(it))
+        {
+            return Some(Denial::Key);
+        }
         (!reads_all && sorts_by_pattern(spec.name, &words[1..])).then_some(Denial::AllKeys)
     }
 
@@ -138,6 +142,13 @@ impl Rules {
         rules
             .rfind(|(name, _)| covers(name, spec) || Some(name) == with_first)
             .is_some_and(|it| it.1)
+    }
+
+    /// Whether one pattern matches each key with a prefix, because it ends with a star. One with
+    /// a class of characters does not count.
+    fn reads_all_with(&self, prefix: &[u8]) -> bool {
+        let mut open = self.readable.iter().filter(|it| it.ends_with('*') && !it.contains('['));
+        open.any(|pattern| is_match(pattern.as_bytes(), prefix))
     }
 
     /// One pattern must give all the access that a key needs.
@@ -182,6 +193,13 @@ fn needs(spec: &Spec, key: &KeySpec, words: &[Bytes]) -> Needs {
     }
 }
 
+/// The prefixes of the keys that FT.CREATE indexes.
+fn prefixes_in(words: &[Bytes]) -> Vec<&[u8]> {
+    let mut rest = words.iter().skip_while(|word| *word != b"PREFIX").skip(1);
+    let count = rest.next().and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+    count.map_or_else(|| vec![&[][..]], |count| rest.take(count).map(Vec::as_slice).collect())
+}
+
 fn only_gets(operations: &[Bytes]) -> bool {
     match operations {
         [name, _, _, rest @ ..] if name.eq_ignore_ascii_case(b"GET") => only_gets(rest),
@@ -209,6 +227,10 @@ mod tests {
             ("+@all ~a (+@all ~b)", "DEL a b", Some(Denial::Key)),
             ("+@all &a*", "PSUBSCRIBE ab*", Some(Denial::Channel)),
             ("+@all ~a*", "SORT a BY a*", Some(Denial::AllKeys)),
+            ("+@all -@search ~*", "FT.INFO i", Some(Denial::Command)),
+            ("+@search %R~a*", "FT.CREATE i PREFIX 2 a ab SCHEMA t TAG", None),
+            ("+@search ~a", "FT.CREATE i PREFIX 1 a SCHEMA t TAG", Some(Denial::Key)),
+            ("+@search ~a*", "FT.CREATE i SCHEMA t TAG", Some(Denial::Key)),
         ] {
             let words: Vec<_> = command.split(' ').map(Bytes::from).collect();
             let spec = spec_of(&words).expect("a command");

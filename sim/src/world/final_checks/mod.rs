@@ -5,6 +5,7 @@ pub(super) mod backups;
 pub(super) mod caches;
 pub(super) mod caught_up;
 mod handover;
+pub(super) mod indexes;
 pub(super) mod journals;
 pub(super) mod leaders;
 pub(super) mod locks;

@@ -21,7 +21,8 @@ use super::log::Log;
 use super::request::{Request, Work};
 use super::state::{Site, State};
 use super::waits::with_last_ids;
-use crate::check::model::database::{Answer, Bytes, Database, Dumps};
+use crate::check::model::database::indexes::is_definition;
+use crate::check::model::database::{Answer, Bytes, Database, Dumps, Place};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::generate::script;
@@ -204,14 +205,18 @@ fn history(finished: &Finished, work: &Work) -> Vec<Option<Database>> {
     let needs_all = work.requests.iter().any(|it| is_on_all(it) || calls(it).iter().any(is_on_all));
     let is_named =
         |name: &Bytes| needs_all || work.requests.iter().any(|it| it.words.contains(name));
-    let named = |it: &State| (!it.is_unsure).then(|| part(&it.database, |it| is_named(&it.1)));
+    let is_wanted = |place: &Place| is_named(&place.1) && !is_definition(place);
+    let named = |it: &State| (!it.is_unsure).then(|| part(&it.database, is_wanted));
     let mut history: Vec<_> = finished.states.iter().map(named).collect();
     history.dedup();
     history
 }
 
+/// The definitions of indexes lie in no single partition, so a union has none.
 fn add(keys: &Database, to: &mut Database) {
-    keys.iter().for_each(|(place, item)| to.put(place.clone(), Some(Rc::clone(item))));
+    for (place, item) in keys.iter().filter(|(place, _)| !is_definition(place)) {
+        to.put(place.clone(), Some(Rc::clone(item)));
+    }
 }
 
 /// Runs a command on the keys of all participants. Each key changes by the clock of its partition.

@@ -11,6 +11,7 @@ use super::lock_set::LockSet;
 use super::request::{RESTORE_MODULE, Request, Watched, Work};
 use super::state::{Site, State};
 use super::stored;
+use crate::check::model::database::indexes::is_definition;
 use crate::check::model::database::{Answer, Database, Item, LATEST, Place, Value};
 use crate::check::observe::Moment;
 
@@ -115,7 +116,8 @@ impl Call {
             state.database.put(place.clone(), Some(Rc::new(item)));
         }
         let answer = state.run_one(&self.request, site, state.skew);
-        state.database = part(&state.database, |place| site.home_of(place) == site.partition);
+        let is_own = |place: &Place| is_definition(place) || site.home_of(place) == site.partition;
+        state.database = part(&state.database, is_own);
         answer
     }
 }

@@ -21,6 +21,7 @@ use super::texts::Texts;
 use super::versions::Versions;
 use crate::check::batch::{self, Streams};
 use crate::check::incidents::Pace;
+use crate::check::model::database::indexes::{INDEXED, is_searched};
 use crate::check::model::database::{Answer, Bytes, Dumps, Place, Value};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
@@ -597,6 +598,7 @@ impl Log {
         let takes_over = model.is_unsure && is_latest && !model.is_sealed;
         let is_wrong = |place: &&Place| {
             database.get(place) != model.database.get(place)
+                && stored::is_followed(place)
                 && (!model.is_unsure || takes_over && !doubts::may_differ(self, place))
         };
         let mut places = database.iter().chain(model.database.iter()).map(|(place, _)| place);
@@ -640,8 +642,10 @@ fn shifts_times(request: &Request) -> bool {
     records.is_some_and(|it| it.len() > 9 && it[0] == u8::MAX - 1 && it[1..9] != [0; 8])
 }
 
-/// Whether a write may change a keyspace of the model.
+/// Whether a write may change a key of the model.
 fn concerns_model(request: &Request) -> bool {
     let Request { spec, keyspace, .. } = request;
-    KEYSPACES.contains(keyspace) || spec.keys.is_empty() && spec.name != "flushdb"
+    KEYSPACES.contains(keyspace)
+        || spec.keys.is_empty() && (spec.name != "flushdb" || *keyspace == INDEXED)
+        || request.words.iter().any(|word| is_searched(*keyspace, word))
 }

@@ -6,14 +6,16 @@
 //! each log commits. A write must get the answer that the model gave there, and a read that of some
 //! step while its client waited. A client's commands on a key take effect in order.
 //!
-//! It judges every client that has selected one of the [`KEYSPACES`], in a scenario too.
+//! It judges every client that has selected one of the [`KEYSPACES`], in a scenario too. For
+//! [`searches`], the model also has the definitions of indexes and some keys of keyspace 0.
 //!
 //! Where the manual allows several effects and the log does not tell which, the model is *unsure*.
 //! It then allows any answer, until a replica has applied that entry, and takes over its keys.
 //!
 //! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`,
 //! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`,
-//! `WatchAcrossAlwaysFails`, `RangeEndsAtFullPage`, `KeylessReadPassesWrite`.
+//! `WatchAcrossAlwaysFails`, `RangeEndsAtFullPage`, `KeylessReadPassesWrite`,
+//! `DroppedIndexResharded`.
 
 mod aborts;
 mod across;
@@ -30,6 +32,7 @@ pub(crate) mod observers;
 mod request;
 mod scans;
 mod scripts;
+pub(crate) mod searches;
 mod session;
 mod state;
 mod stored;
@@ -50,6 +53,7 @@ use driftless_core::ring::Level;
 use driftless_core::{Engine, Key, Keyspace, NodeId, PartitionId, Span, WallTime};
 
 use crate::check::model::connection::NOBODY;
+use crate::check::model::database::indexes::is_definition;
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::generate::{Command, KEYSPACES, spec_of};
@@ -98,7 +102,7 @@ const DOUBTS: [&str; 2] = ["PARTIAL", "UNKNOWN"];
 #[derive(Debug)]
 pub struct Sent {
     pub(crate) spec: Option<&'static Spec>,
-    /// Its words, if the checker judges its client.
+    /// Its words, if the checker judges its client, or if it is a command on an index.
     pub words: Option<Command>,
     pub(crate) at: Moment,
 }
@@ -126,6 +130,7 @@ pub struct AsModelled {
     /// The replies that wait for the pieces of their transactions.
     undecided: Vec<across::Reply>,
     aborts: Vec<aborts::Abort>,
+    index_changes: Vec<searches::Exchange>,
     /// The last reply, if it is a timeout that only a fault can excuse, with its violation.
     pub(crate) missed: Option<(Missed, String)>,
     /// When CLIENT UNBLOCK last named a client that may exist.
@@ -154,6 +159,7 @@ impl AsModelled {
             waits: Waits::default(),
             undecided: Vec::new(),
             aborts: Vec::new(),
+            index_changes: Vec::new(),
             missed: None,
             unblocked_at: None,
             drift_ppm: 1_000_000,
@@ -226,6 +232,7 @@ impl AsModelled {
         for abort in self.aborts.extract_if(.., |abort| abort.is_due(&self.logs)) {
             abort.judge(&self.logs).map_err(|what| (NAME, what))?;
         }
+        self.judge_index_changes()?;
         let mut due = self.undecided.extract_if(.., |reply| reply.is_due(&self.logs));
         due.try_for_each(|reply| reply.judge(&self.logs)).map_err(|what| (NAME, what))
     }
@@ -242,12 +249,15 @@ impl AsModelled {
         for id in new.each_partition() {
             let mut share =
                 State { texts: self.logs[&old.first()].state().texts.clone(), ..State::default() };
+            let giver = old.partition_of_slot(new.slots_of(id).0);
             for source in old.each_partition().map(|id| &self.logs[&id]) {
                 let State { database, texts, is_unsure, .. } = source.state();
                 share.is_unsure |= *is_unsure || source.is_lost || source.has_lost_writes;
                 share.texts = share.texts.common(texts);
                 for (place, item) in database.iter() {
-                    if new.home_of(Key { keyspace: Keyspace(place.0), name: &place.1 }) == id {
+                    let home = new.home_of(Key { keyspace: Keyspace(place.0), name: &place.1 });
+                    let is_own = if is_definition(place) { source.id == giver } else { home == id };
+                    if is_own {
                         share.database.put(place.clone(), Some(item.clone()));
                     }
                 }
@@ -270,7 +280,9 @@ impl AsModelled {
             _ => {}
         }
         let Some(session) = self.sessions.get_mut(&client) else {
-            return Sent { spec, words: None, at };
+            let is_on_index = spec.is_some_and(|spec| spec.name.starts_with("ft."));
+            let words = is_on_index.then(|| words.iter().map(|word| word.to_vec()).collect());
+            return Sent { spec, words, at };
         };
         let words: Command = words.iter().map(|word| word.to_vec()).collect();
         if let Some(spec) = spec {

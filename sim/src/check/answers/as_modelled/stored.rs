@@ -1,25 +1,41 @@
 //! Looks into the store of a replica, and shows its keys in the terms of the model.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::rc::Rc;
 
+use driftless_core::command::contents::each_index;
 use driftless_core::store::{self, Content, Store, StreamId, Type, score_of};
 use driftless_core::{Key, Keyspace, WallTime};
 
+use crate::check::model::database::indexes::{self, INDEXED};
 use crate::check::model::database::{
-    Bytes, Consumer, ConsumerGroup, Database, Field, Id, Item, Pending, Stream, Value,
+    Bytes, Consumer, ConsumerGroup, Database, Field, Id, Item, Pending, Place, Stream, Value,
 };
 use crate::generate::KEYSPACES;
 
-/// The keys in the keyspaces of the model that have not ended by `now`.
+/// Whether the model follows a key.
+pub(super) fn is_followed(place: &Place) -> bool {
+    KEYSPACES.contains(&place.0)
+        || indexes::is_searched(place.0, &place.1)
+        || indexes::is_definition(place)
+}
+
+/// The keys of the model that have not ended by `now`, and the definitions of indexes.
 pub fn database(store: &Store, now: i64) -> Database {
     let mut database = Database::default();
-    for keyspace in KEYSPACES {
+    for keyspace in KEYSPACES.into_iter().chain([INDEXED]) {
         store.scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, stored| {
-            let item = Item { value: value(stored.content), deadline: stored.expires_at.map(time) };
-            database.put((keyspace, name.to_vec()), Some(Rc::new(item)));
+            if keyspace != INDEXED || indexes::is_searched(keyspace, name) {
+                database.put((keyspace, name.to_vec()), Some(Rc::new(item_of(stored))));
+            }
         });
     }
+    let Ok(()) = each_index(store, |words| {
+        let value = Value::List(words.iter().map(|word| word.to_vec()).collect());
+        database.put(indexes::place_of(words[0]), Some(Rc::new(Item { value, deadline: None })));
+        Ok::<_, Infallible>(())
+    });
     database.expire(now);
     database
 }

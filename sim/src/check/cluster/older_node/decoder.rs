@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use driftless_core::bytes::{Malformed, Reader};
 use driftless_core::engine::kind_of_frame;
+use driftless_core::ids::Key;
 use driftless_core::store::{Store, Type};
 use driftless_core::{Keyspace, NodeId};
 
@@ -64,6 +65,9 @@ impl Decoder {
         }
         if store.len(Keyspace::SCRIPTS) > 0 {
             self.whole(&[formats::KEYSPACE], &[Keyspace::SCRIPTS.0])?;
+        }
+        if store.get(Key { keyspace: Keyspace::SCRIPTS, name: b"\xFFindexes" }).is_some() {
+            self.knows(Some(16), format_args!("catalog of search indexes"))?;
         }
         let mut read = Ok(());
         for keyspace in [Keyspace::SETTINGS, Keyspace::IMPORTS] {
@@ -239,7 +243,8 @@ impl Decoder {
             // All releases refuse a name that none of them knows.
             let level = rows.map(|(_, level)| *level).min().unwrap_or(0);
             // Release 0.3 accepts rules on the commands of modules, although it has none of those.
-            let level = if name.starts_with("json.") { 12 } else { level };
+            let is_of_module = name.starts_with("json.") || name.starts_with("ft.");
+            let level = if is_of_module { 12 } else { level };
             self.knows(Some(level), format_args!("a rule on {name}"))?;
         }
         Ok(())

@@ -16,6 +16,7 @@ mod geo;
 mod groups;
 mod hashes;
 mod hyperloglog;
+pub(crate) mod indexes;
 mod keys;
 mod lists;
 pub mod payload;
@@ -50,7 +51,7 @@ type Commands = &'static [(&'static str, fn(Args<'_>, &mut Keys<'_>) -> Outcome)
 /// A later deadline of a key becomes this one.
 pub(crate) const LATEST: i64 = (1 << 48) - 2;
 
-const FAMILIES: [Commands; 17] = [
+const FAMILIES: [Commands; 18] = [
     bits::COMMANDS,
     deadlines::COMMANDS,
     documents::reads::COMMANDS,
@@ -59,6 +60,7 @@ const FAMILIES: [Commands; 17] = [
     groups::COMMANDS,
     hashes::COMMANDS,
     hyperloglog::COMMANDS,
+    indexes::COMMANDS,
     keys::COMMANDS,
     lists::COMMANDS,
     ranges::COMMANDS,

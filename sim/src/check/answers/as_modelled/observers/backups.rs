@@ -11,6 +11,7 @@ use driftless_core::placement::Partitioning;
 use super::super::AsModelled;
 use super::{differences, key_at, show_key, show_value};
 use crate::check::model::database::Database;
+use crate::check::model::database::indexes::is_definition;
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::rare::Rare;
@@ -67,7 +68,8 @@ impl AsModelled {
             let mut right = state.database.clone();
             has.expire(state.now);
             right.expire(state.now);
-            let own = differences(&has, &right).filter(|it| partitioning.home_of(key_at(it)) == id);
+            let keys = differences(&has, &right).filter(|it| !is_definition(it));
+            let own = keys.filter(|it| partitioning.home_of(key_at(it)) == id);
             let shown = own.map(|place| {
                 let [has, right] = [&has, &right].map(|it| show_value(it, place));
                 format!("{} holds {has}, but should hold {right}", show_key(place))

@@ -16,6 +16,7 @@ use super::{Timelines, differences, is_marker, key_at};
 use crate::check::model::database::{Bytes, Database, Place};
 use crate::check::model::notifications::{Notification, Write};
 use crate::check::observe::Moment;
+use crate::generate::KEYSPACES;
 
 /// The notifications of one partition, in the order of its log.
 #[derive(Debug, Default)]
@@ -74,8 +75,9 @@ impl Timelines {
 
 impl<'a> Step<'a> {
     pub(super) fn of(log: &'a Log, number: usize) -> Self {
-        let changed = known_states(log, number)
-            .map(|[before, after]| differences(&before.database, &after.database).collect());
+        let changed = known_states(log, number).map(|[before, after]| {
+            differences(&before.database, &after.database).filter(|it| is_observed(it)).collect()
+        });
         let effects = match log.causes.get(&number) {
             Some(Cause::Writes(effects)) => &effects[..],
             _ => &[],
@@ -182,10 +184,16 @@ impl Timeline {
     }
 
     fn add(&mut self, notification: Notification) {
-        if let Some(setting) = self.setting.clone().filter(|_| !is_marker(&notification.place.1)) {
+        let is_expected = is_observed(&notification.place) && !is_marker(&notification.place.1);
+        if let Some(setting) = self.setting.clone().filter(|_| is_expected) {
             self.events.push(Expected { notification, setting, step: self.steps });
         }
     }
+}
+
+/// No client observes the keys that the model has for the sake of indexes.
+fn is_observed((keyspace, _): &Place) -> bool {
+    KEYSPACES.contains(keyspace)
 }
 
 /// The states before and after a step, if the model knows how one has led to the other.

@@ -1,0 +1,345 @@
+//! **`QueryEqualsScan`**: the reply to a command on an index is that of
+//! [a scan of the model](crate::check::model::search), in all partitions.
+//!
+//! Each partition may show another of the states that it had while the client waited. So the reply
+//! has each write that was acknowledged before, and need not be a snapshot. A transaction across
+//! partitions is acknowledged while it still has its locks, so no state before their end counts.
+//!
+//! Finds: `QueryPassesNotedKeys`, `SearchSkipsFailedPartition`.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use driftless_core::placement::Partitioning;
+use driftless_core::resp::{Value, decode};
+use driftless_core::{Key, Keyspace, PartitionId};
+
+use super::across::have_batches_ended;
+use super::log::Log;
+use super::state::State;
+use super::{AsModelled, Finding, fits, request};
+use crate::check::model::database::indexes::INDEXED;
+use crate::check::model::database::{Bytes, Database};
+use crate::check::model::search::{Contents, Found, Query, Schema};
+use crate::check::observe::Moment;
+use crate::excuse::Excuse;
+use crate::rare::Rare;
+
+/// The name in violations.
+pub(crate) const NAME: &str = "QueryEqualsScan";
+
+/// The ends of the errors for a missing index.
+const MISSING: [&[u8]; 3] = [b": no such index", b"Unknown index name", b"Unknown Index name"];
+
+/// The states that one partition has had while a client waited.
+struct Share<'a> {
+    id: PartitionId,
+    states: Vec<&'a Database>,
+}
+
+/// Those of all partitions.
+struct Window<'a> {
+    partitioning: &'a Partitioning,
+    shares: Vec<Share<'a>>,
+}
+
+/// The total and the hits of a reply.
+#[derive(Debug, PartialEq, Eq)]
+struct Page {
+    total: usize,
+    hits: Vec<(Bytes, Contents)>,
+}
+
+/// `Err` describes the right reply.
+type Verdict = Result<(), String>;
+
+/// A command on an index in keyspace 0, with its reply in RESP2.
+#[derive(Debug)]
+pub(crate) struct Exchange {
+    pub(crate) client: usize,
+    /// It has begun at this moment or later.
+    pub(crate) since: Moment,
+    pub(crate) answered: Moment,
+    pub(crate) words: Vec<Bytes>,
+    pub(crate) answer: Bytes,
+    /// Whether it is FT.CREATE or FT.DROPINDEX.
+    pub(crate) is_write: bool,
+}
+
+impl AsModelled {
+    /// Takes a reply. That to a write may rest on other writes of its batch, so it waits until the
+    /// partitions have applied those.
+    pub(crate) fn searched(&mut self, exchange: Exchange) -> Result<(), Finding> {
+        if exchange.is_write && !have_batches_ended(&self.logs, exchange.answered) {
+            self.index_changes.push(exchange);
+            return Ok(());
+        }
+        self.judge_search(&exchange)
+    }
+
+    /// Judges the replies whose batches have ended.
+    pub(super) fn judge_index_changes(&mut self) -> Result<(), Finding> {
+        let is_due = |it: &mut Exchange| have_batches_ended(&self.logs, it.answered);
+        let due: Vec<_> = self.index_changes.extract_if(.., is_due).collect();
+        due.iter().try_for_each(|exchange| self.judge_search(exchange))
+    }
+
+    fn judge_search(&self, exchange: &Exchange) -> Result<(), Finding> {
+        let &Exchange { client, since, ref words, ref answer, is_write, .. } = exchange;
+        let Ok(Some((got, _))) = decode(answer) else { return Ok(()) };
+        let is_judged = match got {
+            Value::Error(text) => is_missing(&got) || text == b"Index already exists",
+            Value::Simple(text) => text == b"OK",
+            _ => matches!(got, Value::Array(_)),
+        };
+        if !is_judged {
+            return Ok(());
+        }
+        let mut verdict = Ok(());
+        for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
+            verdict = match self.window(partitioning, since, !is_write) {
+                Ok(window) => window.judge(words, &got),
+                Err(excuse) => {
+                    excuse.count();
+                    Ok(())
+                }
+            };
+            if verdict.is_ok() {
+                break;
+            }
+        }
+        verdict.map_err(|right| {
+            let [got, command] = [fits::show(&got), request::show(words)];
+            (NAME, format!("client {client} got `{got}` for `{command}`, but should get {right}"))
+        })
+    }
+
+    /// `Err` says why the model does not know the states.
+    fn window<'a>(
+        &'a self,
+        partitioning: &'a Partitioning,
+        since: Moment,
+        is_read: bool,
+    ) -> Result<Window<'a>, Excuse> {
+        let mut shares = Vec::new();
+        for id in partitioning.each_partition() {
+            let log = self.logs.get(&id).filter(|it| !it.is_lost).ok_or(Excuse::LogNotFollowed)?;
+            let states = states_since(log, since, is_read);
+            if states.iter().any(|state| state.is_unsure) {
+                return Err(Excuse::KeysUnsure);
+            }
+            let mut states: Vec<_> = states.into_iter().map(|state| &state.database).collect();
+            states.dedup();
+            shares.push(Share { id, states });
+        }
+        Ok(Window { partitioning, shares })
+    }
+}
+
+/// The states of a partition that a command may have met.
+fn states_since(log: &Log, since: Moment, awaits_locks: bool) -> Vec<&State> {
+    let mut steps = log.steps_since(since);
+    let is_linear = !log.has_lost_writes && log.shortened_since(since).next().is_none();
+    if awaits_locks && is_linear {
+        if log.state().locks.as_ref().is_some_and(|locks| locks.since < since) {
+            return Vec::new();
+        }
+        let mut recent = log.finished.iter().rev().take_while(|it| it.until >= since);
+        if let Some(batch) = recent.find(|it| it.locks.since < since) {
+            let has_written = batch.states.len() > 1;
+            steps.start = log.steps_since(batch.until).start + usize::from(has_written);
+        }
+    }
+    let is_recent = |fork: &&Log| fork.steps.last().is_some_and(|(at, _)| *at >= since);
+    let forks = log.forks.values().filter(is_recent);
+    let lost = forks.flat_map(|fork| &fork.steps[fork.steps_since(since)]);
+    let all = log.steps[steps].iter().chain(lost).map(|(_, state)| state);
+    all.chain(log.shortened_since(since)).collect()
+}
+
+fn is_missing(got: &Value<'_>) -> bool {
+    matches!(got, Value::Error(text) if MISSING.iter().any(|end| text.ends_with(end)))
+}
+
+impl Window<'_> {
+    fn judge(&self, words: &[Bytes], got: &Value<'_>) -> Verdict {
+        let name = words[0].to_ascii_lowercase();
+        if name == b"ft._list" {
+            return self.judge_list(got);
+        }
+        let index = &words[1];
+        let is_missing_in =
+            |it: &Share<'_>| it.states.iter().any(|it| it.definition(index).is_none());
+        if is_missing(got) {
+            // All partitions drop an index together, and a round need not ask each of them.
+            let was_missing = self.shares.iter().any(is_missing_in);
+            return if was_missing { Ok(()) } else { Err("a reply from the index".into()) };
+        }
+        if name == b"ft.create" && matches!(got, Value::Simple(_)) {
+            let is_new = self.shares.iter().all(is_missing_in);
+            return if is_new { Ok(()) } else { Err("`Index already exists`".into()) };
+        }
+        let states = self.shares.iter().flat_map(|share| &share.states);
+        let definitions: BTreeSet<_> = states.filter_map(|it| it.definition(index)).collect();
+        let mut verdict = Err("no reply from an index that no partition has".into());
+        for definition in definitions {
+            let Some(schema) = Schema::parse(definition) else {
+                Excuse::QueryUnknown.count();
+                return Ok(());
+            };
+            verdict = verdict.or_else(|_: String| match &name[..] {
+                b"ft.search" => self.with(definition)?.judge_page(&schema, &words[2..], got),
+                b"ft.info" => self.with(definition)?.judge_counts(&schema, got),
+                b"ft.dropindex" if words.len() > 2 => self.judge_deletion(&schema),
+                _ => Ok(()),
+            });
+        }
+        verdict
+    }
+
+    /// Only the states that have a definition. Each partition needs one.
+    fn with(&self, definition: &[Bytes]) -> Result<Self, String> {
+        let mut shares = Vec::new();
+        for Share { id, states } in &self.shares {
+            let mut states = states.clone();
+            states.retain(|state| state.definition(&definition[0]) == Some(definition));
+            if states.is_empty() {
+                return Err(format!("no reply while p{} is locked, or lacks the index", id.0));
+            }
+            shares.push(Share { id: *id, states });
+        }
+        Ok(Self { partitioning: self.partitioning, shares })
+    }
+
+    fn judge_list(&self, got: &Value<'_>) -> Verdict {
+        let mut names: Vec<_> = elements(got).iter().filter_map(bytes_of).collect();
+        names.sort_unstable();
+        let mut right = "no reply while all partitions are locked".to_string();
+        for state in self.shares.iter().flat_map(|share| &share.states) {
+            let known: Vec<_> = state.definitions().map(|words| words[0].clone()).collect();
+            if known == names {
+                return Ok(());
+            }
+            right = format!("`[{}]`", request::show(&known));
+        }
+        Err(right)
+    }
+
+    fn judge_page(&self, schema: &Schema, words: &[Bytes], got: &Value<'_>) -> Verdict {
+        let Some(query) = Query::parse(words, schema) else {
+            Excuse::QueryUnknown.count();
+            return Ok(());
+        };
+        let got = Page::decode(got, &query).ok_or("a total, and hits with different fields")?;
+        let mut merged = BTreeSet::from([Found::default()]);
+        let mut latest = Found::default();
+        for share in &self.shares {
+            let mut own: Vec<_> = share.states.iter().map(|it| query.scan(schema, it)).collect();
+            latest = query.merge(&latest, own.last().expect("a share has a state"));
+            own.retain(|found| self.has_share_of(&got, share.id, found));
+            own.dedup();
+            let pairs = merged.iter().flat_map(|one| own.iter().map(|it| query.merge(one, it)));
+            merged = pairs.filter(|found| found.total <= got.total).collect();
+        }
+        if !merged.iter().any(|all| Page::of(all, &query) == got) {
+            return Err(format!("one such as `{}`", Page::of(&latest, &query).show()));
+        }
+        Rare::HitsCompared.count_if(!got.hits.is_empty());
+        Rare::HitsComparedAcross.count_if(!got.hits.is_empty() && self.shares.len() > 1);
+        Ok(())
+    }
+
+    /// Whether a partition has found all hits of a page whose keys lie there.
+    fn has_share_of(&self, page: &Page, id: PartitionId, found: &Found) -> bool {
+        page.hits.iter().all(|(name, contents)| {
+            self.partitioning.home_of(Key { keyspace: Keyspace(INDEXED), name }) != id
+                || found.hits.iter().any(|hit| hit.key == *name && hit.contents == *contents)
+        })
+    }
+
+    /// The documents and the failures in FT.INFO.
+    fn judge_counts(&self, schema: &Schema, got: &Value<'_>) -> Verdict {
+        let pairs = elements(got);
+        let count = |name: &[u8]| {
+            let pair = pairs.chunks(2).find(|it| matches!(it[0], Value::Simple(it) if it == name));
+            count_of(pair?.get(1)?)
+        };
+        if count(b"indexing") == Some(1) {
+            return Ok(());
+        }
+        let mut sums = BTreeSet::from([[0, 0]]);
+        for share in &self.shares {
+            let own = share.states.iter().map(|state| {
+                let fitting = schema.documents(state).filter(|it| it.1.is_some()).count();
+                [fitting, schema.documents(state).count() - fitting]
+            });
+            let add = |own: [usize; 2]| sums.iter().map(move |it| [it[0] + own[0], it[1] + own[1]]);
+            sums = own.flat_map(add).collect();
+        }
+        let counts = count(b"num_docs").zip(count(b"hash_indexing_failures"));
+        if counts.is_some_and(|counts| sums.contains(&<[usize; 2]>::from(counts))) {
+            return Ok(());
+        }
+        Err(format!("documents and failures among `{sums:?}`"))
+    }
+
+    /// After DD, no key has been a document all the time.
+    fn judge_deletion(&self, schema: &Schema) -> Verdict {
+        for share in &self.shares {
+            let keys = share.states.iter().map(|state| -> BTreeSet<Bytes> {
+                schema.documents(state).filter_map(|(key, it)| it.map(|_| key.clone())).collect()
+            });
+            let lasting = keys.reduce(|one, other| &one & &other).unwrap_or_default();
+            if let Some(key) = lasting.first() {
+                return Err(format!("no reply before `{}` is deleted", key.escape_ascii()));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Page {
+    fn of(all: &Found, query: &Query) -> Self {
+        let hits = query.page(all).map(|hit| (hit.key.clone(), hit.contents.clone()));
+        Self { total: all.total, hits: hits.collect() }
+    }
+
+    fn decode(got: &Value<'_>, query: &Query) -> Option<Self> {
+        let all = elements(got);
+        let (total, rest) = all.split_first()?;
+        let mut hits = Vec::new();
+        for hit in rest.chunks(1 + usize::from(query.has_contents)) {
+            let fields = hit.get(1).map(elements).unwrap_or_default();
+            let pair = |pair: &[Value<'_>]| bytes_of(&pair[0]).zip(bytes_of(pair.get(1)?));
+            let contents: Contents = fields.chunks(2).map(pair).collect::<Option<_>>()?;
+            (2 * contents.len() == fields.len()).then_some(())?;
+            hits.push((bytes_of(&hit[0])?, contents));
+        }
+        if query.is_scored() {
+            hits.sort();
+        }
+        Some(Self { total: count_of(total)?, hits })
+    }
+
+    fn show(&self) -> String {
+        let mut text = self.total.to_string();
+        for (key, contents) in &self.hits {
+            let fields: Vec<_> =
+                contents.clone().into_iter().flat_map(<[Bytes; 2]>::from).collect();
+            _ = write!(text, ", {} [{}]", key.escape_ascii(), request::show(&fields));
+        }
+        text
+    }
+}
+
+fn elements<'a>(got: &Value<'a>) -> Vec<Value<'a>> {
+    if let Value::Array(all) = got { all.clone().collect() } else { Vec::new() }
+}
+
+fn bytes_of(got: &Value<'_>) -> Option<Bytes> {
+    if let Value::Bulk(bytes) = got { Some(bytes.to_vec()) } else { None }
+}
+
+fn count_of(got: &Value<'_>) -> Option<usize> {
+    if let Value::Integer(count) = got { usize::try_from(*count).ok() } else { None }
+}

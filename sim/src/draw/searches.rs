@@ -1,0 +1,28 @@
+//! Draws whether a seed has clients that search, and nodes that keep their names in order.
+
+use driftless_core::rng::Chance;
+
+use super::{let_reshard, pick};
+use crate::options::Options;
+
+/// A third of the seeds with modelled clients has each. Those in which the model owns all keys search
+/// twice as often, because only they flush keyspace 0 and evict any key.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let workload = &mut options.workload;
+    if workload.modelled == 0 {
+        return;
+    }
+    let is_ordered = chance.chance(1, 3);
+    // Without a ring, there are no transactions that keep the definitions of partitions equal.
+    let may_search = options.elastic.is_some() || options.partitions == 1;
+    let searches = may_search && chance.chance(1 + u64::from(workload.mixed_commands), 3);
+    workload.change_transaction_mix(|mix| mix.ordered_names = is_ordered);
+    workload.change_transaction_mix(|mix| mix.search = searches);
+    let Some(elastic) = options.elastic.as_ref().filter(|_| searches) else { return };
+    if elastic.gap > 0 && !elastic.only_joins && chance.chance(1, 3) {
+        let_reshard(options);
+    }
+    if options.partitions == 1 && chance.chance(1, 2) {
+        options.partitions = pick(chance, &[2, 3, 4]);
+    }
+}

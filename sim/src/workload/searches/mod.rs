@@ -1,0 +1,130 @@
+//! Clients that write hashes and JSON documents in keyspace 0, define indexes on them, and search.
+//! The model follows those keys, and `QueryEqualsScan` judges the replies.
+
+mod queries;
+mod writes;
+
+use driftless_core::rng::Chance;
+
+use crate::connections::Clients;
+use crate::generate::Command;
+use crate::machines::chances::Indices as _;
+use crate::queue::MS;
+use crate::workload::Workload;
+use queries::INDEXES;
+use writes::Writer;
+
+const CLIENTS: usize = 3;
+
+/// What these clients know together.
+#[derive(Debug, Default)]
+pub(crate) struct Searches {
+    /// By index: whether its last reply has shown that it exists.
+    exists: [bool; INDEXES.len()],
+    /// By index: its last FT.CREATE.
+    created: [Option<Command>; INDEXES.len()],
+}
+
+/// The index that a command is about.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct About(usize);
+
+impl Workload for Searches {
+    type Tag = About;
+
+    fn add_clients(&mut self, clients: &mut Clients<'_>) {
+        for _ in 0..if clients.options.workload.has_search() { CLIENTS } else { 0 } {
+            let client = clients.add_client();
+            clients.connections.start_listening(client);
+        }
+    }
+
+    fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let chance = &mut clients.machines.chances.workload;
+        let pause = chance.between(1, 60) * MS;
+        let roams = chance.chance(1, 10);
+        let node = chance.index(clients.machines.nodes.len());
+        if let Some(since) = clients.connections[client].oldest_pending() {
+            clients.time_out(client, since);
+        } else if clients.machines.settling {
+            return clients.disconnect_client(client);
+        } else if clients.machines.now < clients.machines.quiet_until {
+            // A fault of many steps is under way.
+        } else if roams || !clients.connections[client].connected {
+            if clients.machines.nodes[node].takes_clients() {
+                clients.open(client, node);
+            }
+        } else {
+            self.send_burst(client, clients);
+        }
+        clients.act_after(client, pause);
+    }
+
+    fn replied(&mut self, _: usize, About(index): About, reply: &[u8], _: &mut Clients<'_>) {
+        let text = String::from_utf8_lossy(reply);
+        if text.ends_with("no such index\r\n") || text.starts_with("-Unknown") {
+            self.exists[index] = false;
+        } else if !text.starts_with('-') || text.starts_with("-Index already exists") {
+            self.exists[index] = true;
+        }
+    }
+}
+
+impl Searches {
+    /// Sends some writes, and often a command on an index right behind them.
+    fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let writer = Writer::new(clients.options, clients.must_cross());
+        let chance = &mut clients.machines.chances.workload;
+        let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
+        let index = chance.index(INDEXES.len());
+        if writer.may_flush && chance.chance(1, 50) {
+            // A replica often applies both in one turn, and then sees no other definition.
+            writes.push(words("FLUSHDB"));
+            writes.extend(self.created[index].clone());
+        }
+        let last = chance.chance(3, 4).then(|| self.on_index(index, chance));
+        for command in &writes {
+            clients.send_untagged(client, &borrow(command));
+        }
+        match last {
+            Some(command) if command.len() == 1 => clients.send_untagged(client, &borrow(&command)),
+            Some(command) => clients.send_unrecorded(client, &borrow(&command), About(index)),
+            None => {}
+        }
+    }
+
+    fn on_index(&mut self, index: usize, chance: &mut Chance) -> Command {
+        let name = INDEXES[index];
+        match chance.index(60) {
+            dice if dice == 0 || dice < 40 && !self.exists[index] => {
+                self.created[index].insert(queries::create(name, chance)).clone()
+            }
+            1 | 2 => words(&format!("FT.DROPINDEX {name}")),
+            3 => words(&format!("FT.DROPINDEX {name} DD")),
+            4 | 5 => words("FT._LIST"),
+            6..12 => words(&format!("FT.INFO {name}")),
+            _ => queries::search(name, chance),
+        }
+    }
+}
+
+fn words(line: &str) -> Command {
+    line.split(' ').map(Vec::from).collect()
+}
+
+fn borrow(command: &Command) -> Vec<&[u8]> {
+    command.iter().map(Vec::as_slice).collect()
+}
+
+fn pick<'a>(chance: &mut Chance, from: &[&'a str]) -> &'a str {
+    from[chance.index(from.len())]
+}
+
+/// Two small whole numbers, so that distances are exact and often tie.
+fn vector(chance: &mut Chance) -> [u8; 2] {
+    [chance.index(4) as u8, chance.index(4) as u8]
+}
+
+fn blob(vector: [u8; 2]) -> Vec<u8> {
+    vector.into_iter().flat_map(|it| f32::from(it).to_le_bytes()).collect()
+}

@@ -1,0 +1,128 @@
+//! Makes up the writes of keys that indexes cover. Some of their values fit no field.
+
+use driftless_core::rng::Chance;
+
+use super::{blob, pick, vector, words};
+use crate::check::model::database::indexes::SEARCHED;
+use crate::generate::body::{BODIES, Ending};
+use crate::generate::{Command, script};
+use crate::machines::chances::Indices as _;
+use crate::options::Options;
+use crate::workload::modelled::MOST_STEPS;
+
+const HASH_TAGS: [&str; 4] = ["x", "y", "z", "w"];
+const TEXTS: [&str; 6] =
+    ["red", "Red rose", "rose, the red", "blue reed", "red blue rose", "rose rose road"];
+const NUMBERS: [&str; 8] = ["0", "1", "1", "2", "2", "3", "-1", "2.5"];
+
+/// What the writes of a run may do.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Writer {
+    may_cross: bool,
+    /// Whether a script may loop until its limit, which undoes its writes.
+    may_loop: bool,
+    /// Whether no other client counts on the keys of keyspace 0.
+    pub(super) may_flush: bool,
+}
+
+/// The keys of one command or transaction.
+#[derive(Clone, Copy)]
+struct Keys {
+    /// Without one, each key draws its own.
+    hash_tag: Option<&'static str>,
+}
+
+impl Writer {
+    pub(super) fn new(options: &Options, may_cross: bool) -> Self {
+        let may_loop = options.limits.script_steps <= MOST_STEPS;
+        Self { may_cross, may_loop, may_flush: options.workload.mixed_commands }
+    }
+
+    /// A write, a script or a transaction.
+    pub(super) fn draw(self, chance: &mut Chance) -> Vec<Command> {
+        let is_apart = self.may_cross && chance.chance(1, 2);
+        let keys = Keys { hash_tag: (!is_apart).then(|| pick(chance, &HASH_TAGS)) };
+        let several = |chance: &mut Chance| -> Vec<_> {
+            (0..chance.between(2, 4)).map(|_| self.write(keys, chance)).collect()
+        };
+        match chance.index(10) {
+            0 | 1 => [vec![words("MULTI")], several(chance), vec![words("EXEC")]].concat(),
+            2 => {
+                let is_undone = self.may_loop && chance.chance(1, 2);
+                let body =
+                    BODIES.iter().find(|it| matches!(it.ending(), Ending::Never) == is_undone);
+                let calls = several(chance);
+                let key = keys.any(chance);
+                vec![script::wrap("EVAL", body.expect("both exist"), key.as_bytes(), &calls)]
+            }
+            _ => vec![self.write(keys, chance)],
+        }
+    }
+
+    fn write(self, keys: Keys, chance: &mut Chance) -> Command {
+        let hash = keys.of_kind("h", chance);
+        let tree = keys.of_kind("j", chance);
+        let any = keys.any(chance);
+        let field = pick(chance, &["t", "n", "w", "v"]);
+        let ttl = pick(chance, &["1", "20", "100", "400", "3000"]);
+        let line = match chance.index(40) {
+            0..10 => return [words(&format!("HSET {hash}")), fields(chance)].concat(),
+            10..19 => return [words(&format!("JSON.SET {tree} $")), vec![json(chance)]].concat(),
+            19 => format!("HDEL {hash} {field}"),
+            20 | 21 => format!("HINCRBY {hash} n {}", pick(chance, &["1", "-1"])),
+            22..25 => format!("HPEXPIRE {hash} {ttl} FIELDS 1 {field}"),
+            25 => format!("JSON.DEL {tree} $.{field}"),
+            26 | 27 => format!("JSON.SET {tree} $.n {}", pick(chance, &NUMBERS)),
+            28..32 => format!("PEXPIRE {any} {ttl}"),
+            32 => format!("PERSIST {any}"),
+            33 => format!("SET {any} text PX {ttl}"),
+            34 => format!("RENAME {any} {}", keys.any(chance)),
+            35 => format!("COPY {hash} {} REPLACE", keys.of_kind("h", chance)),
+            36 => format!("UNLINK {hash} {tree}"),
+            37 if self.may_flush && chance.chance(1, 4) => "FLUSHDB".into(),
+            _ => format!("DEL {any}"),
+        };
+        words(&line)
+    }
+}
+
+impl Keys {
+    /// A name that usually holds a hash, for `h`, or else a document.
+    fn of_kind(self, kind: &str, chance: &mut Chance) -> String {
+        let hash_tag = self.hash_tag.unwrap_or_else(|| pick(chance, &HASH_TAGS));
+        format!("{SEARCHED}{}{{{hash_tag}}}{kind}", pick(chance, &["a", "b"]))
+    }
+
+    fn any(self, chance: &mut Chance) -> String {
+        self.of_kind(pick(chance, &["h", "j"]), chance)
+    }
+}
+
+/// Some fields of a hash with their values.
+fn fields(chance: &mut Chance) -> Command {
+    let number = if chance.chance(1, 16) { "many" } else { pick(chance, &NUMBERS) };
+    let vector = if chance.chance(1, 24) { "short".into() } else { blob(vector(chance)) };
+    let mut all: Vec<[Vec<u8>; 2]> = vec![
+        ["t".into(), pick(chance, &["x", "y", "z", "X,y", "y, z", ""]).into()],
+        ["n".into(), number.into()],
+        ["w".into(), pick(chance, &TEXTS).into()],
+        ["v".into(), vector],
+    ];
+    all.retain(|_| chance.chance(3, 4));
+    all.push(["other".into(), "o".repeat(chance.index(80)).into()]);
+    all.concat()
+}
+
+fn json(chance: &mut Chance) -> Vec<u8> {
+    let tags = pick(chance, &[r#""x""#, r#""Y""#, r#""x,y""#, r#"["x","z"]"#, "[]", "null"]);
+    let number = if chance.chance(1, 16) { r#""many""# } else { pick(chance, &NUMBERS) };
+    let [x, y] = vector(chance);
+    let mut members = vec![
+        format!(r#""t":{tags}"#),
+        format!(r#""n":{number}"#),
+        format!(r#""w":"{}""#, pick(chance, &TEXTS)),
+        if chance.chance(1, 24) { format!(r#""v":[{x}]"#) } else { format!(r#""v":[{x},{y}]"#) },
+    ];
+    members.retain(|_| chance.chance(5, 6));
+    format!("{{{}}}", members.join(",")).into()
+}

@@ -1,0 +1,56 @@
+//! All search indexes get ready, and equal their keys.
+
+use driftless_core::ReplicaView;
+use driftless_core::command::contents::each_index;
+
+use crate::check::index_is_derived::{NAME, audit, unready};
+use crate::excuse::Excuse;
+use crate::queue::SECOND;
+use crate::world::World;
+
+/// Waits for the replicas of a settled cluster. An index that did not fit is tried again after ten
+/// seconds.
+pub(in crate::world) fn check_indexes(world: &mut World) {
+    if world.violation().is_some() {
+        return;
+    }
+    if find(world, unready).is_some() {
+        world.run_while(world.machines.now + 25 * SECOND, |world| find(world, unready).is_none());
+    }
+    let what = find(world, unready).or_else(|| find(world, audit)).or_else(|| other_catalog(world));
+    if let Some(what) = what {
+        world.report_violation(NAME, what);
+    }
+}
+
+/// The first finding among the replicas of the healed nodes.
+fn find(
+    world: &World,
+    mut look: impl FnMut(usize, &ReplicaView<'_>) -> Option<String>,
+) -> Option<String> {
+    let machines = &world.machines;
+    let mut places = machines.core().flat_map(|node| {
+        machines.partitioning().each_partition().map(move |partition| (node, partition))
+    });
+    places.find_map(|(node, partition)| look(node, &machines.view(node, partition)?))
+}
+
+/// A partition whose definitions differ from those of the first one.
+fn other_catalog(world: &World) -> Option<String> {
+    let mut first = None;
+    let what = find(world, |node, view| {
+        let mut own = Vec::new();
+        let Ok(()) = each_index(view.store(), |words| {
+            own.push(words.join(&b' ').escape_ascii().to_string());
+            Ok::<_, std::convert::Infallible>(())
+        });
+        let first = first.get_or_insert_with(|| own.clone());
+        let (partition, node) = (view.partition.0, node + 1);
+        (own != *first).then(|| {
+            format!(
+                "partitions differ in indexes; p{partition} of n{node} has {own:?}, not {first:?}"
+            )
+        })
+    });
+    what.filter(|_| !Excuse::LostWrite.count_if(world.checkers.losses().has_lost_any()))
+}
