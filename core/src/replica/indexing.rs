@@ -73,7 +73,10 @@ impl Replica {
         if let Some(retired) = store.take_retired_indexes() {
             free_apart(retired, context);
         }
-        self.look_up(self.position(), context);
+        // The position counts a write outside of turns as done, but the keys do not have it yet.
+        if !self.long_commands.has_write() && !self.scripts.has_write() {
+            self.look_up(self.position(), context);
+        }
     }
 
     /// A query is about to read the indexes. Returns whether they have all applied writes.
