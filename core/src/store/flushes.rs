@@ -8,7 +8,7 @@ use core::mem::swap;
 
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::store::{INDEXED_KEYSPACE, INDEXES, Store, Version};
+use crate::store::{Catalog, INDEXED_KEYSPACE, INDEXES, Store, Version};
 use crate::time::WallTime;
 
 #[derive(Debug, Default)]
@@ -35,9 +35,13 @@ impl Store {
 
     /// As in Redis, the indexes go with the keys.
     fn drop_indexes(&mut self, version: Version) {
-        if let Some(mut rescued) = self.flushes.rescued.take() {
-            rescued.borrow_key(INDEXES, self);
-            self.flushes.rescued = Some(rescued);
+        let mut flushed = Catalog::of(self).0;
+        if let Some(rescued) = &mut self.flushes.rescued {
+            // Of an index that is flushed twice, the first definition counts, as for a key.
+            let mut catalog = Catalog::of(rescued);
+            flushed.retain(|stored| catalog.position(stored.name()).is_none());
+            catalog.0.append(&mut flushed);
+            catalog.save(rescued, version);
         }
         self.remove(INDEXES, version);
     }
