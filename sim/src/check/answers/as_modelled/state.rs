@@ -49,6 +49,8 @@ pub(super) struct Effect {
     pub(super) answer: Answer,
     pub(super) before: Database,
     pub(super) after: Database,
+    /// The time at which it ran. In a transaction across partitions, that is the time of the locks.
+    pub(super) now: i64,
 }
 
 /// Where a command runs.
@@ -126,7 +128,7 @@ impl State {
             let request = request.clone();
             let answer = answer.clone();
             let after = self.database.clone();
-            self.effects.push(Effect { request, answer, before, after });
+            self.effects.push(Effect { request, answer, before, after, now: self.now });
         }
         if was_unsure || self.is_unsure && spec.runs_script() { Answer::Any } else { answer }
     }

@@ -162,7 +162,7 @@ fn flushes(log: &Log, keyspace: u8) -> impl Iterator<Item = Flush<'_>> {
         write.effects.iter().filter(empties).map(move |effect| Flush {
             index: write.index,
             before: &effect.before,
-            now: write.state.now,
+            now: effect.now,
             is_atomic: write.work.is_transaction,
             is_unsure: write.state.is_unsure,
             is_in_script: write.work.requests.iter().all(|it| it.words != effect.request.words),

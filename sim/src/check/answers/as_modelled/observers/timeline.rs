@@ -144,7 +144,7 @@ impl Timeline {
         }
     }
 
-    fn write(&mut self, Effect { request, answer, before, after }: &Effect, log: &Log) {
+    fn write(&mut self, Effect { request, answer, before, after, .. }: &Effect, log: &Log) {
         let Request { spec, keyspace, words, .. } = request;
         // A flush takes overdue keys without an event, and overdue fields keep their hash alive.
         self.is_blurred |= self.overdue.iter().any(|((_, name), of_fields)| {
