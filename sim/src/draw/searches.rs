@@ -5,8 +5,8 @@ use driftless_core::rng::Chance;
 use super::{let_reshard, pick};
 use crate::options::Options;
 
-/// A third of the seeds with modelled clients has each. Those in which the model owns all keys search
-/// twice as often, because only they flush keyspace 0 and evict any key.
+/// A third of the seeds with modelled clients has each. Those in which the model owns all keys
+/// search twice as often, because only they flush keyspace 0 and evict any key.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     if workload.modelled == 0 {

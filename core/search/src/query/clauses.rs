@@ -114,8 +114,8 @@ impl<'p> Parser<'p> {
         Ok(Term { text, matching })
     }
 
-    /// A tag without quotes. It may have spaces, the punctuation of a number, and the backtick, which
-    /// libraries do not escape.
+    /// A tag without quotes. It may have spaces, the punctuation of a number, and the backtick,
+    /// which libraries do not escape.
     fn bare_tag(&mut self) -> Result<Cow<'p, str>, Error> {
         self.peek();
         let mut is_escaped = false;

@@ -3,7 +3,7 @@
 //! An escaped separator has two meanings. A document with `e\-mail` has the one word `e-mail`, and
 //! one with `x.y` has two words. Libraries escape in queries whatever their documents have. So
 //! `x\.y` finds both the word and the phrase of its parts. But no part stands for the whole, if the
-//! others are stop words: LangGraph would take the namespace `users` for `users\.will`.
+//! others are stop words: a store would take the namespace `users` for `users\.will`.
 
 use alloc::borrow::Cow;
 use alloc::string::String;

@@ -99,15 +99,16 @@ fn any_definition_that_is_accepted_works() {
     each_seed(SEEDS, |dice| {
         let mut arguments = words(dice.pick(&DEFINITIONS));
         damage(&mut arguments, dice, |dice| vec![dice.pick(&all_words)]);
-        let Ok(definition) = Definition::parse(&arguments) else { return };
-        accepted.set(accepted.get() + 1);
-        let mut index = Index::new(Arc::new(definition), List::default());
-        let nothing = index.describe();
-        fill(&mut index, dice);
-        assert_eq!(search(&index, &[b"*"]).unwrap().total, index.counts().documents);
-        index.update(b"k1", None);
-        index.update(b"k2", None);
-        assert_eq!(index.describe(), nothing);
+        if let Ok(definition) = Definition::parse(&arguments) {
+            accepted.set(accepted.get() + 1);
+            let mut index = Index::new(Arc::new(definition), List::default());
+            let nothing = index.describe();
+            fill(&mut index, dice);
+            assert_eq!(search(&index, &[b"*"]).unwrap().total, index.counts().documents);
+            index.update(b"k1", None);
+            index.update(b"k2", None);
+            assert_eq!(index.describe(), nothing);
+        }
     });
     assert!(accepted.get() > SEEDS / 10, "many definitions are still sound");
 }

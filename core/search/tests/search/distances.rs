@@ -68,8 +68,8 @@ fn plain_distance(element: &str, metric: &str, vectors: [&[f64]; 2]) -> f64 {
     };
     let whole = one.len() / 16 * 16;
     let mut sum = 0.0;
-    for lane in 0..16 {
-        sum = round(sum + (lane..whole).step_by(16).fold(0.0, |own, at| round(own + term(at))));
+    for first in 0..16 {
+        sum = round(sum + (first..whole).step_by(16).fold(0.0, |own, at| round(own + term(at))));
     }
     for at in whole..one.len() {
         sum = round(sum + term(at));

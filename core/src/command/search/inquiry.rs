@@ -2,10 +2,11 @@
 //!
 //! With one partition, a search takes one round. With several, it collects statistics if scores
 //! matter, then the best hits of each partition, and then the contents of those on the page. If one
-//! of these has changed meanwhile, it ranks again. The last time, it gets all contents with the hits.
+//! of these has changed meanwhile, it ranks again. The last time, it gets all contents with the
+//! hits.
 //!
-//! A user who may not read all keys first asks what the index covers. So no work is done for a query
-//! that is denied, and no error tells of its keys.
+//! A user who may not read all keys first asks what the index covers. So no work is done for a
+//! query that is denied, and no error tells of its keys.
 //!
 //! **Invariant: a reply has the findings of all partitions, for one definition.** Otherwise the
 //! inquiry begins again, or fails.

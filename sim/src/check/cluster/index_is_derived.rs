@@ -1,5 +1,6 @@
 //! **`IndexIsDerived`**: at each replica, an index that has followed all changes equals one that is
-//! built afresh from the keys. So do the ordered names. In a settled cluster, all indexes are ready.
+//! built afresh from the keys. So do the ordered names. In a settled cluster, all indexes are
+//! ready.
 //!
 //! [`AsModelled`](crate::check::as_modelled) compares the definitions with those of the model.
 //!
