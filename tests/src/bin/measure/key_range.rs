@@ -16,6 +16,9 @@ use crate::table::{Table, pause};
 const AT_ONCE: usize = 1_000;
 const PAGES: usize = 21;
 const LIMITS: [usize; 2] = [100, 10_000];
+/// The kinds of keyspace, with their flags.
+const KINDS: [(&str, &str); 3] =
+    [("consensus", ""), ("eventual", "--eventual 0"), ("ordered", "--ordered-keyspaces 0")];
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct KeyRange {
@@ -32,9 +35,9 @@ pub(crate) struct KeyRange {
 pub(crate) fn run(KeyRange { keys, partitions, program }: &KeyRange) -> Result<(), Failure> {
     println!("One node with one engine and {partitions} partitions; {PAGES} pages in each row.");
     let headings = ["kind of keyspace", "number of keys", "limit", "median page", "slowest PING"];
-    let table = Table::new(&headings, 2 * keys.len() as u64);
+    let table = Table::new(&headings, (KINDS.len() * keys.len()) as u64);
     let flags = format!("--partitions {partitions} --engines 1 --fsync never");
-    for (kind, more) in [("consensus", ""), ("eventual", "--eventual 0")] {
+    for (kind, more) in KINDS {
         let flags: Vec<_> = flags.split(' ').chain(more.split_whitespace()).collect();
         for &count in keys {
             let node = Cluster::start_program(program.path(), 1, &flags);
@@ -87,7 +90,10 @@ fn median_page(reader: &mut Connection, count: usize, limit: usize) -> Result<Du
     Ok(times[PAGES / 2])
 }
 
-fn slowest_ping(connection: &mut Connection, is_done: impl Fn() -> bool) -> RedisResult<Duration> {
+pub(crate) fn slowest_ping(
+    connection: &mut Connection,
+    is_done: impl Fn() -> bool,
+) -> RedisResult<Duration> {
     let mut slowest = Duration::ZERO;
     while !is_done() {
         let begun = Instant::now();

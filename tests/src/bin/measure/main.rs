@@ -38,6 +38,7 @@ mod traces;
 mod types;
 mod undo;
 mod upgrade;
+mod vectors;
 
 use std::process::ExitCode;
 
@@ -151,6 +152,8 @@ enum Command {
     BigKey(big_key::BigKey),
     /// Measures a page of KEYRANGE among many keys, and the slowest PING meanwhile.
     KeyRange(key_range::KeyRange),
+    /// Measures a KNN query beside the speed of memory, and the slowest PING meanwhile.
+    Vectors(vectors::Vectors),
     /// A command of release 0.1, which has nothing left to check.
     #[command(hide = true)]
     Pauses {
@@ -196,6 +199,7 @@ impl Command {
             | Self::Proxied(proxied::Proxied { program, .. })
             | Self::Instructions(instructions::Instructions { program, .. })
             | Self::KeyRange(key_range::KeyRange { program, .. })
+            | Self::Vectors(vectors::Vectors { program, .. })
             | Self::Undo(undo::Undo { program, .. })
             | Self::Drift(drift::Drift { program, .. })
             | Self::Elastic(elastic::Elastic { program, .. })
@@ -269,6 +273,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Instructions(arguments) => instructions::run(&arguments),
         Command::Copies(arguments) => copies::run(&arguments),
         Command::KeyRange(arguments) => key_range::run(&arguments),
+        Command::Vectors(arguments) => vectors::run(&arguments),
         Command::Restart(arguments) => restart::run(&arguments),
         Command::Drift(sizes) => sizes.run(),
         Command::Undo(flush) => flush.run(),
