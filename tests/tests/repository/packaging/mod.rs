@@ -11,6 +11,7 @@ use std::process::{Command, Output};
 use driftless_tests::cargo::root;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::{get, request};
+use driftless_tests::info::connect;
 use driftless_tests::ring;
 use saphyr::{LoadableYamlNode as _, YamlOwned};
 use serde_json::Value;
@@ -208,6 +209,12 @@ fn the_health_check_of_the_image_works() {
         check.env("DRIFTLESS_PASSWORD", password).output().expect("it starts").status.success()
     };
     until("the node serves", || well("secret").then_some(()));
+    // Until a leader has confirmed the users, the node names its HTTP port to anyone.
+    let mut stranger = connect(&format!("redis://{}", cluster.address(0))).expect("it listens");
+    until("the node knows its users", || {
+        let denial = redis::cmd("PING").exec(&mut stranger).expect_err("it needs a password");
+        (!denial.to_string().contains("HTTP port")).then_some(())
+    });
     assert!(!well("another"));
     cluster.kill(0);
     assert!(!well("secret"));
