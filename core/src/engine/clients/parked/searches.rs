@@ -33,7 +33,9 @@ const LONGEST_PAUSE: Span = Span::millis(64);
 /// The rounds that begin in one turn. Each step here may take a part of a turn.
 const ROUNDS_A_TURN: usize = 4;
 
-const REPLACED: &str = "TRYAGAIN The index is being created or dropped";
+/// It lasts if a partition has lost the definition with its data. FT.CREATE adds it there.
+const REPLACED: &str =
+    "TRYAGAIN Not all partitions have this index. If this lasts, repeat its FT.CREATE";
 const MALFORMED: &[u8] = b"-ERR a partition has sent a malformed reply to a search\r\n";
 
 /// The open commands of one engine's clients.
