@@ -18,6 +18,8 @@ use crate::words::parse_number;
 
 /// The steps for a byte of text that is split into words.
 pub(crate) const TEXT_STEPS: usize = 16;
+/// Comparing this many bytes takes a step.
+const BYTES_A_STEP: usize = 16;
 /// The bytes that each value counts towards [`INDEXED_BYTES_MAX`], beside those of its text.
 const VALUE_BYTES: usize = 8;
 
@@ -145,6 +147,31 @@ impl Analysis {
     }
 }
 
+/// Whether two documents have the same values in all fields. Then they have the same [`Analysis`],
+/// if the first has one.
+pub(crate) fn have_same_values<D: Document>(
+    documents: [&D; 2],
+    definition: &Definition,
+    spent: &mut u64,
+) -> bool {
+    // Each has the steps of its analysis, so a path that is too costly there fails here too.
+    let [mut own_steps, mut other_steps] = documents.map(|document| {
+        let mut steps = Steps::new(u64::MAX);
+        steps.allow(document.bytes());
+        steps
+    });
+    let is_same = definition.each_field().all(|(_, field)| {
+        let own = values_of(field, documents[0], &mut own_steps);
+        let other = values_of(field, documents[1], &mut other_steps);
+        let (Ok(own), Ok(other)) = (own, other) else { return false };
+        *spent +=
+            own.iter().flatten().map(|value| value.len() / BYTES_A_STEP).sum::<usize>() as u64;
+        own == other
+    });
+    *spent += own_steps.taken() + other_steps.taken();
+    is_same
+}
+
 /// A tag of a document or a query, in the case that an index holds.
 pub(crate) fn fold_tag(field: &Field, tag: &str) -> String {
     if field.flags.case_sensitive { tag.into() } else { text::fold(tag) }
@@ -206,12 +233,22 @@ fn read_vector(shape: &Shape, values: &[Raw<'_>]) -> Result<Vec<u8>, Error> {
     shape.read_numbers(&numbers?)
 }
 
+impl PartialEq for Raw<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes() == other.bytes()
+    }
+}
+
 impl<'a> Raw<'a> {
-    fn len(self) -> usize {
+    fn bytes(self) -> &'a [u8] {
         match self {
-            Self::Bytes(bytes) => bytes.len(),
-            Self::Json(value) => value.text().len(),
+            Self::Bytes(bytes) => bytes,
+            Self::Json(value) => value.text(),
         }
+    }
+
+    fn len(self) -> usize {
+        self.bytes().len()
     }
 
     fn text(self, field: &Field) -> Result<Cow<'a, [u8]>, Error> {
@@ -234,10 +271,6 @@ impl<'a> Raw<'a> {
     }
 
     fn is_no(self, expected: &str) -> Error {
-        let text = match self {
-            Self::Bytes(bytes) => bytes,
-            Self::Json(value) => value.text(),
-        };
-        invalid!("`{}` is not a {expected}", quoted(text))
+        invalid!("`{}` is not a {expected}", quoted(self.bytes()))
     }
 }

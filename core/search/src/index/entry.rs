@@ -51,6 +51,11 @@ impl<D: Document> Entry<D> {
         }
     }
 
+    /// The same entry for another document with the same values.
+    pub(super) fn with_document(&self, document: D) -> Self {
+        Self { key: self.key.clone(), document, kept: self.kept.clone(), ..*self }
+    }
+
     /// The values that it keeps for a field. They sort as their bytes do.
     pub(super) fn kept(&self, wanted: FieldId) -> impl Iterator<Item = &[u8]> {
         let mut rest = &self.kept[..];

@@ -25,7 +25,7 @@ pub use contents::Content;
 pub use reader::{Counts, Failure, Moment, Reader};
 pub(crate) use record::ordered;
 
-use crate::analysis::Analysis;
+use crate::analysis::{Analysis, have_same_values};
 use crate::definition::Definition;
 use crate::field::FieldId;
 use entry::Entry;
@@ -139,11 +139,23 @@ impl<R: Records, D: Document> Index<R, D> {
             return spent;
         }
         let id = known.unwrap_or_else(|| self.unused_id());
-        let before = self.take_out(id, &mut spent);
-        let after = match document {
-            Some(document) => self.put_in(id, key, document, &mut spent),
-            None => [record::unused(id)].into(),
-        };
+        let before;
+        let after;
+        match document {
+            Some(document) if known.is_some() && self.has_values_of(id, &document, &mut spent) => {
+                before = record::deadlines_of(id, self.entry(id));
+                self.exchange(id, document);
+                after = record::deadlines_of(id, self.entry(id));
+            }
+            Some(document) => {
+                before = self.take_out(id, &mut spent);
+                after = self.put_in(id, key, document, &mut spent);
+            }
+            None => {
+                before = self.take_out(id, &mut spent);
+                after = [record::unused(id)].into();
+            }
+        }
         let removed = before.iter().filter(|record| after.binary_search(record).is_err());
         let added = after.iter().filter(|record| before.binary_search(record).is_err());
         let changes = removed.map(|record| self.records.remove(record)).count()
@@ -165,6 +177,20 @@ impl<R: Records, D: Document> Index<R, D> {
         lines.push(alloc::format!("{:?}", self.counts));
         lines.sort_unstable();
         lines
+    }
+
+    /// Whether a write has left the indexed values as they were, as one of a counter or a TTL does.
+    fn has_values_of(&self, id: Id, document: &D, spent: &mut u64) -> bool {
+        let entry = self.entry(id);
+        !entry.has_failed && have_same_values([&entry.document, document], &self.definition, spent)
+    }
+
+    /// Gives an entry another document with the same values.
+    fn exchange(&mut self, id: Id, document: D) {
+        let old = self.entry(id);
+        let new = old.with_document(document);
+        self.entry_bytes = self.entry_bytes - old.memory() + new.memory();
+        self.entries.replace(id, Some(Arc::new(new)));
     }
 
     /// Removes the entry and the vectors with a number. Returns its sorted records, which stay.

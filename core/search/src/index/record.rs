@@ -68,6 +68,11 @@ pub(super) fn all_of<D: Document>(
     records
 }
 
+/// Those of its records that do not depend on its values or its key.
+pub(super) fn deadlines_of<D: Document>(id: Id, entry: &Entry<D>) -> Vec<Vec<u8>> {
+    Vec::from_iter(entry.document.first_deadline().map(|time| with_id(deadline(time), id)))
+}
+
 /// The beginning of the record of a key, among the indexed or the failed ones.
 pub(super) fn name(kind: u8, key: &[u8]) -> Vec<u8> {
     let mut record = Vec::with_capacity(key.len() + 3 + ID_BYTES);

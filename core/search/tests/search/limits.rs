@@ -7,7 +7,9 @@ use driftless_search::limits::{
 };
 use driftless_search::{Definition, Error, Moment};
 
-use crate::store::{Index, NOW, Value, empty, failure, hash, index_of, search, search_all, words};
+use crate::store::{
+    Index, NOW, Value, empty, failure, hash, index_of, json, search, search_all, words,
+};
 
 /// Checks that `most` is the last size that works, and that the error names the limit.
 #[track_caller]
@@ -188,4 +190,25 @@ fn a_phrase_is_found_at_any_position() {
         let index = index_of("SCHEMA f TEXT", [("k", hash(&[("f", text)]))]);
         assert_eq!(search(&index, &[br#""x y z x y""#]).unwrap().total, 1, "{before}");
     }
+}
+
+#[test]
+fn a_write_beside_the_indexed_values_does_not_read_their_words() {
+    let text = numbered(2_000, |at| format!("w{at}"));
+    let of_hash = |views: &str| hash(&[("t", text.as_str()), ("views", views)]);
+    let of_json = |views: &str| json(&format!(r#"{{"t":"{text}","views":{views}}}"#));
+    let check = |definition: &str, document: &dyn Fn(&str) -> Value| {
+        let mut index = index_of(definition, [("k", document("9"))]);
+        for deadline in [Some(NOW + 1), Some(NOW + 2), None] {
+            let later = || Value { version: 7, first_deadline: deadline, ..document("10") };
+            let steps = index.update(b"k", Some(later()));
+            // A path passes each byte of both documents. Their words would take 32 steps a byte.
+            assert!(steps < 3 * text.len() as u64, "{definition}: {steps} steps");
+            let fresh = index_of(definition, [("k", later())]);
+            assert_eq!(index.describe(), fresh.describe());
+            assert_eq!(index.memory(), fresh.memory());
+        }
+    };
+    check("SCHEMA t TEXT SORTABLE", &of_hash);
+    check("ON JSON SCHEMA $.t AS t TEXT SORTABLE", &of_json);
 }
