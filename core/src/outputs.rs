@@ -111,6 +111,7 @@ pub struct Work {
     run: Box<Run>,
     number: Option<u64>,
     only_frees: bool,
+    is_search: bool,
 }
 
 /// The result of [`Work`], for the engine that asked for it.
@@ -136,7 +137,8 @@ impl Work {
     pub(crate) fn sharing<R: Any + Send>(
         run: impl FnOnce(Option<&mut Held>) -> R + Send + 'static,
     ) -> Self {
-        Self { run: Box::new(|held| Box::new(run(held))), number: None, only_frees: false }
+        let run: Box<Run> = Box::new(|held| Box::new(run(held)));
+        Self { run, number: None, only_frees: false, is_search: false }
     }
 
     pub(crate) fn freeing<R: Any + Send>(run: impl FnOnce() -> R + Send + 'static) -> Self {
@@ -146,6 +148,16 @@ impl Work {
     /// Whether the work only frees memory. The engine does not need its result.
     pub fn only_frees(&self) -> bool {
         self.only_frees
+    }
+
+    pub(crate) fn searching(self, is_search: bool) -> Self {
+        Self { is_search, ..self }
+    }
+
+    /// Whether the work is a query of a search index. That may take seconds. Writes may wait for
+    /// other work, so that should not queue behind it.
+    pub fn is_search(&self) -> bool {
+        self.is_search
     }
 
     /// Names the work, so that a recording can say which result a turn has taken.

@@ -1,5 +1,8 @@
 //! Long commands run on threads of their own, so that they delay neither other clients nor the
 //! heartbeats of the engine.
+//!
+//! Queries of search indexes have separate threads. A partition's writes wait for some long
+//! commands, so those must not wait for slow queries.
 
 use std::sync::Arc;
 #[cfg(not(madsim))]
@@ -12,7 +15,7 @@ use driftless_core::Work;
 
 use crate::inbox::{Inbox, Note};
 
-/// Commands that run at a time. More would take the processors from the engines.
+/// Commands of one kind that run at a time. More would take the processors from the engines.
 #[cfg(not(madsim))]
 const THREADS: usize = 2;
 
@@ -20,34 +23,46 @@ const THREADS: usize = 2;
 #[derive(Clone, Debug)]
 pub struct LongCommands {
     #[cfg(not(madsim))]
-    jobs: Sender<(Arc<Inbox>, Work)>,
+    commands: Sender<Job>,
+    #[cfg(not(madsim))]
+    searches: Sender<Job>,
 }
+
+/// Work, and the inbox for its result.
+#[cfg(not(madsim))]
+type Job = (Arc<Inbox>, Work);
 
 #[cfg(not(madsim))]
 impl LongCommands {
     /// Starts the threads. They end when the last copy of this value is dropped.
     pub fn start() -> std::io::Result<Self> {
-        // Engines limit the number of their waiting commands.
-        let (jobs, waiting) = channel();
-        let waiting = Arc::new(Mutex::new(waiting));
-        for number in 0..THREADS {
-            let waiting = waiting.clone();
-            std::thread::Builder::new().name(format!("long-{number}")).spawn(move || {
-                let _guard = EndNodeOnPanic;
-                while let Some((from, work)) = next(&waiting) {
-                    from.push(Note::Worked(work.run()));
-                }
-            })?;
-        }
-        Ok(Self { jobs })
+        Ok(Self { commands: start_threads("long")?, searches: start_threads("search")? })
     }
 
     /// Runs a command. The engine gets a note with the result.
     pub fn run(&self, from: &Arc<Inbox>, work: Work) {
+        let jobs = if work.is_search() { &self.searches } else { &self.commands };
         // The threads end only after this value.
-        let sent = self.jobs.send((from.clone(), work));
+        let sent = jobs.send((from.clone(), work));
         debug_assert!(sent.is_ok(), "the threads wait for more");
     }
+}
+
+#[cfg(not(madsim))]
+fn start_threads(name: &str) -> std::io::Result<Sender<Job>> {
+    // Engines limit the number of their waiting commands.
+    let (jobs, waiting) = channel();
+    let waiting = Arc::new(Mutex::new(waiting));
+    for number in 0..THREADS {
+        let waiting = waiting.clone();
+        std::thread::Builder::new().name(format!("{name}-{number}")).spawn(move || {
+            let _guard = EndNodeOnPanic;
+            while let Some((from, work)) = next(&waiting) {
+                from.push(Note::Worked(work.run()));
+            }
+        })?;
+    }
+    Ok(jobs)
 }
 
 /// Ends the node if a command breaks an invariant, as an engine does. Without its result, the
@@ -65,7 +80,7 @@ impl Drop for EndNodeOnPanic {
 }
 
 #[cfg(not(madsim))]
-fn next(waiting: &Mutex<Receiver<(Arc<Inbox>, Work)>>) -> Option<(Arc<Inbox>, Work)> {
+fn next(waiting: &Mutex<Receiver<Job>>) -> Option<Job> {
     waiting.lock().unwrap_or_else(PoisonError::into_inner).recv().ok()
 }
 

@@ -19,7 +19,7 @@ use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
 use crate::command::scripts::Rerun;
-use crate::command::search::index_of_step;
+use crate::command::search::{FT_SEARCH, index_of_step};
 use crate::command::spec::Spec;
 use crate::command::transaction::{Queued, Transaction};
 use crate::config::Bug;
@@ -238,6 +238,11 @@ impl LongCommand {
     /// Whether it borrows a keyspace, which should not change until it ends.
     pub(crate) fn borrows(&self) -> bool {
         self.store.has_loan()
+    }
+
+    /// Whether it queries a search index.
+    pub(crate) fn is_search(&self) -> bool {
+        self.spec.id == FT_SEARCH
     }
 
     /// Bounds its reply, as [`Reply::within`] does.

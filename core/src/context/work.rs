@@ -115,14 +115,16 @@ pub(super) fn start_apart(
     (partition, number): (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    context.out.work.push(Work::sharing(move |held| {
+    let is_search = command.is_search();
+    let work = Work::sharing(move |held| {
         if let Some(held) = held {
             held.push(Box::new(command.shared_keys()));
         }
         let mut result = command.run();
         result.reply = result.reply.map(|reply| origin.prepare(partition, reply, result.found));
         Done::Command { partition, number, result: Box::new(result) }
-    }));
+    });
+    context.out.work.push(work.searching(is_search));
 }
 
 /// Lets another thread build the reply of a twin.

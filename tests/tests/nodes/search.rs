@@ -1,5 +1,7 @@
 //! Search indexes on real nodes: what a query sees, an undone flush, and what operators see.
 
+use std::io::{ErrorKind, Write as _};
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
@@ -202,4 +204,38 @@ fn an_index_without_memory_is_a_problem_and_a_line_of_the_log() {
         (code == 1 && said.contains("node 1 has no memory for the index \"large\"")).then_some(())
     });
     until("the log names it", || cluster.log(0).find("an index does not fit into the memory"));
+}
+
+/// SORT runs on another thread, and the writes of its partition wait for it.
+#[test]
+fn slow_queries_hold_up_neither_a_long_command_nor_writes() {
+    const QUERIES: usize = 4;
+
+    let cluster = Cluster::start(1, &["--engines", "1"]);
+    let mut writer = client(&cluster, 0);
+    command("FT.CREATE texts PREFIX 1 text: SCHEMA words TEXT").exec(&mut writer).unwrap();
+    let () = writer.hset("text:1", "words", "ab ".repeat(100_000)).unwrap();
+    let () = writer.sadd("numbers", Vec::from_iter(0..50_000)).unwrap();
+    assert_eq!(count(&mut writer, "texts"), 1);
+
+    let phrase = format!("\"{}\"", "ab ".repeat(2_000));
+    let query = cmd("FT.SEARCH").arg("texts").arg(phrase).get_packed_command();
+    let searchers = [(); QUERIES].map(|()| {
+        let mut searcher = TcpStream::connect(cluster.address(0)).unwrap();
+        searcher.write_all(&query).unwrap();
+        searcher.set_nonblocking(true).unwrap();
+        searcher
+    });
+    until("the queries have begun", || {
+        let clients: String = command("CLIENT LIST").query(&mut writer).unwrap();
+        (clients.to_lowercase().matches("cmd=ft.search").count() == QUERIES).then_some(())
+    });
+
+    let least: Vec<u32> = command("SORT numbers LIMIT 0 1").query(&mut writer).unwrap();
+    assert_eq!(least, [0]);
+    let () = writer.set("other", 1).unwrap();
+    for searcher in searchers {
+        let reply = searcher.peek(&mut [0]).map_err(|error| error.kind());
+        assert_eq!(reply, Err(ErrorKind::WouldBlock), "the commands have waited for a query");
+    }
 }
