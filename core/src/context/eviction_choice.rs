@@ -232,7 +232,10 @@ pub(crate) fn evictable(store: &Store, policy: Policy) -> u64 {
 /// Bytes that a node asks of a store. Its report may not show the last eviction yet, so each one
 /// goes half the way.
 pub(crate) fn demanded(store: &Store, room: &Occupancy) -> u64 {
-    share(room.excess().div_ceil(2), evictable(store, room.policy), room.used.evictable)
+    let own = share(room.excess().div_ceil(2), evictable(store, room.policy), room.used.evictable);
+    // The keys take their part of the indexes with them.
+    let keys = store.live_memory() as u64;
+    share(own, keys, keys + store.index_memory() as u64)
 }
 
 /// The keys that a policy may evict.

@@ -7,7 +7,7 @@ use std::thread;
 
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
-use driftless_tests::info::{connect, leader};
+use driftless_tests::info::{Info, connect, leader};
 use driftless_tests::ring;
 use redis::{Cmd, Commands as _, Connection, FromRedisValue, cmd};
 
@@ -204,6 +204,29 @@ fn an_index_without_memory_is_a_problem_and_a_line_of_the_log() {
         (code == 1 && said.contains("node 1 has no memory for the index \"large\"")).then_some(())
     });
     until("the log names it", || cluster.log(0).find("an index does not fit into the memory"));
+}
+
+#[test]
+fn eviction_allows_for_the_part_of_an_index_that_goes_with_each_key() {
+    const LIMIT: u64 = 4 << 20;
+
+    let cluster = Cluster::start_steady(1, &["--maxmemory-policy=allkeys-random", "--fsync=never"]);
+    let client = &mut client(&cluster, 0);
+    let fields: Vec<_> = (0..8).map(|number| format!("text AS t{number} TEXT")).collect();
+    command(&format!("FT.CREATE large SCHEMA {}", fields.join(" "))).exec(client).unwrap();
+    let mut writes = redis::pipe();
+    for key in 0..2_000 {
+        let words: Vec<_> = (0..20).map(|word| format!("w{key}x{word}")).collect();
+        writes.hset(key, "text", words.join(" "));
+    }
+    writes.exec(client).unwrap();
+    let used = || Info::ask(&cluster.url(0)).unwrap().number("used_memory");
+    until("the index counts", || (used() > 3 * LIMIT / 2).then_some(()));
+
+    command(&format!("CONFIG SET maxmemory {LIMIT}")).exec(client).unwrap();
+    until("the node has evicted", || (used() < LIMIT).then_some(()));
+    let left = count(client, "large");
+    assert!(left > 400, "only {left} keys are left");
 }
 
 /// SORT runs on another thread, and the writes of its partition wait for it.
