@@ -46,9 +46,9 @@ pub(crate) fn run(arguments: &Vectors) -> Result<(), Failure> {
         (queries.join().expect("the reader does not panic"), ping)
     });
     let (query, ping) = (query?, ping?);
-    let floats = vectors * dimensions;
-    let rate = |time: Duration| format!("{:.1}", 4.0 * floats as f64 / time.as_secs_f64() / 1e9);
-    let read = rate(median_read(floats));
+    let bytes = vectors * dimensions * size_of::<f32>();
+    let rate = |time: Duration| format!("{:.1}", bytes as f64 / time.as_secs_f64() / 1e9);
+    let read = rate(median_read(bytes));
     table.row(&[&format!("{query:.1?}"), &rate(query), &read, &format!("{ping:.1?}")]);
     table.step();
     Ok(())
@@ -97,12 +97,13 @@ impl Vectors {
     }
 }
 
-/// How long one thread takes to add up this many words of four bytes.
-fn median_read(count: usize) -> Duration {
-    let words = vec![1_u32; count];
+/// How long one thread takes to read this many bytes. It compares their halves, which is as fast
+/// in any profile.
+fn median_read(bytes: usize) -> Duration {
+    let halves = [(); 2].map(|()| vec![1_u8; bytes / 2]);
     let read = |_| {
         let begun = Instant::now();
-        black_box(black_box(&words).iter().copied().fold(0, u32::wrapping_add));
+        black_box(black_box(&halves[0]) == black_box(&halves[1]));
         begun.elapsed()
     };
     median((0..QUERIES).map(read).collect())
