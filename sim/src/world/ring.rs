@@ -87,9 +87,10 @@ impl World {
     /// not.
     pub(super) fn await_silence(&mut self) -> Option<String> {
         let Options { workload, limits, .. } = &self.options;
-        // Greedy clients subscribe too.
+        // Greedy clients subscribe too, and those that redirect invalidations cache keys.
         let idle = workload.subscribers + workload.caches + workload.workers == 0
-            && limits.waiting_bytes != crate::check::within_budget::SHARE;
+            && limits.waiting_bytes != crate::check::within_budget::SHARE
+            && !workload.transaction_mix().cluster_wide;
         let whole = self.machines.is_whole();
         if !idle || !whole || self.machines.nodes.len() <= limits.mesh_nodes {
             return None;
