@@ -208,6 +208,8 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
     }
     // The clients of the model send all commands, some of them with mistakes.
     let sends_all = state.has(role::MODELLED);
+    let words = pending.sent.words.as_deref().unwrap_or_default();
+    let deletes_in_steps = matches!(words, [name, _, _] if name == b"FT.DROPINDEX");
     let causes = Causes {
         has_waited: clients.has_waited(pending),
         may_be_full: clients.may_be_full(client, pending.since),
@@ -216,6 +218,7 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
         has_users: sends_all || options.workload.users > 0,
         publishes: sends_all || matches!(pending.tag(), Some(OnAnswer::Published(_))),
         is_split: sends_all
+            || deletes_in_steps
             || state.has(role::EVENTUAL) && clients.machines.eventual_partitions().count() > 1
             || clients.machines.rings.all().any(|ring| ring.partitioning().partitions() > 1),
         is_faultless: pending.operations.1 > 0 && !pending.uses.has_script(),

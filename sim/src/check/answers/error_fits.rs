@@ -30,7 +30,7 @@ pub struct Causes {
     pub has_users: bool,
     /// It is PUBLISH.
     pub publishes: bool,
-    /// The cluster has had several partitions.
+    /// The cluster has had several partitions, or the command has several writes.
     pub is_split: bool,
     /// Its arguments and the types of its keys are right.
     pub is_faultless: bool,
