@@ -23,7 +23,7 @@ const QUERIES: usize = 101;
 pub(crate) struct Vectors {
     /// Number of vectors
     #[arg(long, default_value_t = 100_000)]
-    vectors: usize,
+    count: usize,
     /// Floats in each
     #[arg(long, default_value_t = 384)]
     dimensions: usize,
@@ -32,8 +32,8 @@ pub(crate) struct Vectors {
 }
 
 pub(crate) fn run(arguments: &Vectors) -> Result<(), Failure> {
-    let Vectors { vectors, dimensions, program } = arguments;
-    println!("One node with one engine; {vectors} vectors of {dimensions} floats.");
+    let Vectors { count, dimensions, program } = arguments;
+    println!("One node with one engine; {count} vectors of {dimensions} floats.");
     let headings = ["median query", "GB/s of the query", "GB/s of a plain read", "slowest PING"];
     let table = Table::new(&headings, 1);
     let node = Cluster::start_program(program.path(), 1, &["--engines", "1", "--fsync", "never"]);
@@ -46,7 +46,7 @@ pub(crate) fn run(arguments: &Vectors) -> Result<(), Failure> {
         (queries.join().expect("the reader does not panic"), ping)
     });
     let (query, ping) = (query?, ping?);
-    let bytes = vectors * dimensions * size_of::<f32>();
+    let bytes = count * dimensions * size_of::<f32>();
     let rate = |time: Duration| format!("{:.1}", bytes as f64 / time.as_secs_f64() / 1e9);
     let read = rate(median_read(bytes));
     table.row(&[&format!("{query:.1?}"), &rate(query), &read, &format!("{ping:.1?}")]);
@@ -68,10 +68,10 @@ impl Vectors {
         let definition = format!(
             "index SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM {dimensions} DISTANCE_METRIC COSINE"
         );
-        cmd("FT.CREATE").arg(Vec::from_iter(definition.split(' '))).exec(connection)?;
-        (0..self.vectors).step_by(AT_ONCE).try_for_each(|first| {
+        cmd("FT.CREATE").arg(definition.split(' ').collect::<Vec<_>>()).exec(connection)?;
+        (0..self.count).step_by(AT_ONCE).try_for_each(|first| {
             let mut writes = redis::pipe();
-            for number in (first..self.vectors).take(AT_ONCE) {
+            for number in (first..self.count).take(AT_ONCE) {
                 writes.hset(number, "v", self.vector(number));
             }
             writes.exec(connection)
@@ -82,7 +82,7 @@ impl Vectors {
     fn median_query(&self, reader: &mut Connection) -> Result<Duration, String> {
         let mut times = Vec::new();
         for round in 0..QUERIES {
-            let number = round * self.vectors / QUERIES;
+            let number = round * self.count / QUERIES;
             let mut query = cmd("FT.SEARCH");
             query.arg(&["index", "*=>[KNN 10 @v $v]", "NOCONTENT", "DIALECT", "2"]);
             query.arg(&["PARAMS", "2", "v"]).arg(self.vector(number));
