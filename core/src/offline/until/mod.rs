@@ -57,7 +57,7 @@ pub struct Cut {
     pub partition: PartitionId,
     /// The source to read.
     pub source: usize,
-    /// Whether a committed entry follows, so that no other replica can have more.
+    /// Whether a committed entry is too late for it, so that no other replica can have more.
     pub is_certain: bool,
     /// Whether it ends before a flush of the last second.
     pub avoids_flush: bool,
@@ -235,7 +235,7 @@ impl History {
         self.logs_of(partition).into_iter().filter_map(move |(log, timeline, is_newest)| {
             let Timeline { begins, base, cut: last, avoids_flush, due, .. } = *timeline;
             let Log { source, ref stretch, .. } = self.logs[log];
-            let is_certain = last < stretch.committed;
+            let is_certain = timeline.past.is_some_and(|past| past <= stretch.committed);
             let cut =
                 Cut { partition, source, is_certain, avoids_flush, log, last, due, limit: None };
             (begins? <= self.goal.until && base <= cleared)

@@ -53,7 +53,8 @@ pub(super) struct Timeline {
     /// In partition 0: the decided batches with a flush to avoid.
     pub(super) decided_flushes: BTreeSet<BatchId>,
     pub(super) batches: Batches,
-    is_past: bool,
+    /// The first entry that is too late. Parts of a large batch may lie between the cut and it.
+    pub(super) past: Option<Index>,
     skew: i64,
     operations: Operations,
 }
@@ -73,7 +74,7 @@ impl Timeline {
             due: Index(0),
             decided_flushes: flushes.map(|(_, batch)| batch).collect(),
             batches: Batches::after(store),
-            is_past: false,
+            past: None,
             skew: store.leader_skew(),
             operations: Operations::default(),
         }
@@ -103,12 +104,12 @@ impl Timeline {
         }
         self.ends = stamp.wall().shifted(-self.skew);
         self.begins.get_or_insert(self.ends);
-        self.is_past |= self.ends > until;
-        if !self.is_past && flushes && until.ahead_of(self.ends) < UNCERTAIN_MS {
-            self.is_past = true;
+        self.past = self.past.or((self.ends > until).then_some(logged.index));
+        if self.past.is_none() && flushes && until.ahead_of(self.ends) < UNCERTAIN_MS {
+            self.past = Some(logged.index);
             self.avoids_flush = true;
         }
-        let within = (!self.is_past).then_some(logged.index);
+        let within = self.past.is_none().then_some(logged.index);
         self.cut = within.unwrap_or(self.cut);
         let mut is_due = writes && self.ends <= until;
         for step in steps {
