@@ -238,7 +238,7 @@ fn slow_queries_hold_up_neither_a_long_command_nor_writes() {
     let mut writer = client(&cluster, 0);
     command("FT.CREATE texts PREFIX 1 text: SCHEMA words TEXT").exec(&mut writer).unwrap();
     let () = writer.hset("text:1", "words", "ab ".repeat(100_000)).unwrap();
-    let () = writer.sadd("numbers", Vec::from_iter(0..50_000)).unwrap();
+    let () = writer.sadd("numbers", (0..50_000).collect::<Vec<_>>()).unwrap();
     assert_eq!(count(&mut writer, "texts"), 1);
 
     let phrase = format!("\"{}\"", "ab ".repeat(2_000));
