@@ -7,7 +7,7 @@
 //! step while its client waited. A client's commands on a key take effect in order.
 //!
 //! It judges every client that has selected one of the [`KEYSPACES`], in a scenario too. For
-//! [`searches`], the model also has the definitions of indexes and some keys of keyspace 0.
+//! `searches`, the model also has the definitions of indexes and some keys of keyspace 0.
 //!
 //! Where the manual allows several effects and the log does not tell which, the model is *unsure*.
 //! It then allows any answer, until a replica has applied that entry, and takes over its keys.
