@@ -154,8 +154,8 @@ impl Work {
         Self { is_search, ..self }
     }
 
-    /// Whether the work is a query of a search index. That may take seconds. Writes may wait for
-    /// other work, so that should not queue behind it.
+    /// Whether the work queries a search index, which may take seconds. Run it on a separate
+    /// thread: other work can hold up writes, and must not queue behind a query.
     pub fn is_search(&self) -> bool {
         self.is_search
     }

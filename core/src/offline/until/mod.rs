@@ -57,7 +57,7 @@ pub struct Cut {
     pub partition: PartitionId,
     /// The source to read.
     pub source: usize,
-    /// Whether a committed entry is too late for it, so that no other replica can have more.
+    /// Whether its log has a committed entry after the time, so that no replica can have more.
     pub is_certain: bool,
     /// Whether it ends before a flush of the last second.
     pub avoids_flush: bool,

@@ -14,9 +14,9 @@ use crate::rare::Rare;
 /// The name in violations.
 pub(crate) const NAME: &str = "IndexIsDerived";
 
-/// An audit reads all keys. So a replica gets one in this many turns, and one turn more for so many
-/// keys.
+/// The turns between two audits of an empty replica.
 const AUDIT_EVERY: u64 = 3;
+/// An audit reads all keys, so this many of them delay the next one by a turn.
 const KEYS_A_TURN: u64 = 16;
 
 /// An engine has finished the turn with this number. Returns what is wrong, if anything.

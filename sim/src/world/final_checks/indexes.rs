@@ -45,7 +45,8 @@ fn other_catalog(world: &World) -> Option<String> {
             Ok::<_, std::convert::Infallible>(())
         });
         let first = first.get_or_insert_with(|| own.clone());
-        let (partition, node) = (view.partition.0, node + 1);
+        let partition = view.partition.0;
+        let node = node + 1;
         (own != *first).then(|| {
             format!(
                 "partitions differ in indexes; p{partition} of n{node} has {own:?}, not {first:?}"

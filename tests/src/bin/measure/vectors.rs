@@ -45,7 +45,8 @@ pub(crate) fn run(arguments: &Vectors) -> Result<(), Failure> {
         let ping = slowest_ping(&mut pinger, || queries.is_finished());
         (queries.join().expect("the reader does not panic"), ping)
     });
-    let (query, ping) = (query?, ping?);
+    let query = query?;
+    let ping = ping?;
     let bytes = count * dimensions * size_of::<f32>();
     let rate = |time: Duration| format!("{:.1}", bytes as f64 / time.as_secs_f64() / 1e9);
     let read = rate(median_read(bytes));
