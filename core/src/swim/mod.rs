@@ -99,7 +99,7 @@ impl Swim {
             view: View::new(own, config.timing.clone(), config.bug),
             gossip: Gossip::new(),
             local_health: LocalHealth::new(config.timing.health_max),
-            prober: Prober::new(Chance::new(seed, 0)),
+            prober: Prober::new(Chance::new(seed, 2).bits() as u32, Chance::new(seed, 0)),
             indirect_probes: IndirectProbes::default(),
             seeds: Seeds::new(&config.seeds, config.address),
             compare_at: None,

@@ -50,13 +50,15 @@ struct Probe {
 }
 
 impl Prober {
-    pub(crate) fn new(chance: Chance) -> Self {
+    /// Its pings count from `sequence`. That should differ between the processes of a node, so that
+    /// a late ack for an earlier one answers no probe.
+    pub(crate) fn new(sequence: u32, chance: Chance) -> Self {
         Self {
             round: Vec::new(),
             visited: BTreeSet::new(),
             probe: None,
             next_at: None,
-            sequence: 0,
+            sequence,
             helpers: BTreeMap::new(),
             last_helper: None,
             chance,
