@@ -26,6 +26,9 @@ struct Partition {
     corrupt: Moment,
     /// When a leader last had a seal, and whether it still has.
     sealed: (Moment, bool),
+    /// Whether its leader has sent `TimeoutNow`, and when that was last seen. It then serves nobody.
+    is_handed_over: bool,
+    handed_over: Moment,
     /// The latest term with a leader.
     term: Term,
     /// The last entry that its leader has applied.
@@ -102,7 +105,10 @@ impl Incidents {
 
     /// When a partition last had no leader, or one that could not serve.
     pub(crate) fn stalled(&self, id: PartitionId, now: Moment) -> Moment {
-        let of = |it: &Partition| it.pace.stalled(now).max(it.stuck).max(it.sealed_until(now));
+        let of = |it: &Partition| {
+            let handed_over = if it.is_handed_over { now } else { it.handed_over };
+            it.pace.stalled(now).max(it.stuck).max(it.sealed_until(now)).max(handed_over)
+        };
         self.partitions.get(&id).map_or(now, of)
     }
 
@@ -174,6 +180,9 @@ impl Partition {
         if view.role == Role::Leader {
             self.term = view.term;
             self.applied = view.applied;
+            if core::mem::replace(&mut self.is_handed_over, view.has_ordered()) {
+                self.handed_over = at;
+            }
             self.follow_sparing(at, view, patience);
         }
         if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {

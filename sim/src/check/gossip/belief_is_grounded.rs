@@ -52,7 +52,14 @@ impl Grounds {
         for (&node, entry) in step.after {
             let belief = entry.belief;
             let suspicion = Belief { liveness: Liveness::Suspect, ..belief };
-            let heard = step.heard_of(node).filter(|it| it.belief == suspicion);
+            // Two processes of a node may reach the same incarnation. Each has its own accusers.
+            let heard = step.heard_of(node);
+            let heard = heard.filter(|it| it.belief == suspicion && it.address == entry.address);
+            if belief == suspicion
+                && step.before.get(&node).is_some_and(|it| it.address != entry.address)
+            {
+                self.0.remove(&node);
+            }
             let mut accusers: BTreeSet<_> = heard.flat_map(|it| it.accusers.clone()).collect();
             let has_failed = failed == Some((node, belief.incarnation));
             accusers.extend(has_failed.then_some(step.turn.node));
