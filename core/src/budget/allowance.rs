@@ -156,7 +156,8 @@ impl Allowance {
             granted_at: granted_at.or((request != Request::Want).then_some(now)),
             is_reported: request == Request::Report,
             heard_at: now,
-            awaits_answer: request != Request::Keep,
+            // It may have been passed by its own return. The answer then brings another one.
+            awaits_answer: request != Request::Keep || at == self.entries.len(),
         };
         match self.entries.get_mut(at) {
             Some(known) => *known = entry,
@@ -318,6 +319,15 @@ mod tests {
         assert_eq!(bench.say(Want, 6, CatchUp, 30), [6]);
         assert_eq!(bench.say(Return, 1, Command, 0), [2]);
         assert_eq!(bench.say(Return, 2, Reply, 0), [3, 4]);
+    }
+
+    #[test]
+    fn a_late_repeat_of_a_returned_permit_is_answered_once() {
+        let mut bench = Bench::default();
+        assert_eq!(bench.say(Want, 1, Command, 30), [1]);
+        assert_eq!(bench.say(Return, 1, Command, 30), []);
+        assert_eq!(bench.say(Keep, 1, Command, 30), [1]);
+        assert_eq!(bench.say(Keep, 1, Command, 30), []);
     }
 
     #[test]

@@ -154,6 +154,9 @@ impl Permits {
         if response == Response::Hurry {
             return self.hurried_at = Some(now);
         }
+        if self.all.values().all(|permit| permit.number != id.number) {
+            return self.outbox.push(Letter { to: from, id, request: Request::Return, bytes: 0 });
+        }
         let step = Step { class: id.class, node: from };
         let awaits = |it: &&mut Permit| it.number == id.number && it.next_step() == Some(step);
         let Some(permit) = self.all.values_mut().find(awaits) else { return };
@@ -381,6 +384,13 @@ mod tests {
         assert_eq!(sent(permits), [(1, Request::Want)]);
         permits.end(&timing, pause, Instant(2 * pause.0), |_| false);
         assert_eq!(sent(permits), [(1, Request::Return)]);
+    }
+
+    #[test]
+    fn a_permit_that_an_account_has_kept_after_its_return_is_returned_again() {
+        let permits = &mut Permits::default();
+        grant(permits, 2);
+        assert_eq!(sent(permits), [(2, Request::Return)]);
     }
 
     #[test]
