@@ -51,6 +51,8 @@ struct Substitutes {
     after: Life,
     /// Whether this process has heard that life.
     has_heard_earlier: bool,
+    /// The first one. A node that has joined began on an empty disk too, so it may be the real one.
+    first: Life,
 }
 
 impl HeardLives {
@@ -69,7 +71,8 @@ impl HeardLives {
             let has_heard_earlier = follows == latest && latest != Life(0);
             let continues = self.substitutes.is_some() && !self.is_latest_trusted;
             if !(continues && has_heard_earlier) {
-                self.substitutes = Some(Substitutes { after: follows, has_heard_earlier });
+                self.substitutes =
+                    Some(Substitutes { after: follows, has_heard_earlier, first: heard });
             }
         }
         if self.is_latest_trusted {
@@ -83,8 +86,10 @@ impl HeardLives {
     /// have gone unheard. `needs_earlier`: this process must have run since before they began.
     pub(crate) fn had_substitutes_after(&self, previous: Life, needs_earlier: bool) -> bool {
         self.substitutes.is_some_and(|substitutes| {
-            (substitutes.after == previous || substitutes.after.number() < previous.number())
-                && (substitutes.has_heard_earlier || !needs_earlier)
+            let Substitutes { after, has_heard_earlier, first } = substitutes;
+            let has_run_since = has_heard_earlier || first == previous;
+            (after == previous || after.number() < previous.number())
+                && (has_run_since || !needs_earlier)
         })
     }
 }
