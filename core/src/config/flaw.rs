@@ -364,6 +364,14 @@ pub enum Flaw {
     SearchSkipsFailedPartition,
     /// The new partitions keep an index that was dropped during their resharding.
     DroppedIndexResharded,
+    /// An index counts as current while it has read only a part of a long text.
+    IndexLeavesUpdateOpen,
+    /// Slow queries wait at their partitions, also after their clients have left.
+    SlowQueriesPileUp,
+    /// An export at an earlier time takes a log for complete that ends amid the parts of a large write.
+    UntilTrustsParts,
+    /// A deposed leader assumes that a client of another engine has written after its read.
+    HandedReadSeemsOvertaken,
 }
 
 impl Flaw {

@@ -1,7 +1,7 @@
 //! The inputs of a turn that come from the other engines of this node.
 
 use crate::command;
-use crate::context::{Origin, Request, read_queue::Way};
+use crate::context::{Origin, Request, read_queue::Way, writes};
 use crate::engine::clients::Asked;
 use crate::engine::clients::memory::crowding;
 use crate::engine::clients::server::node_wide::NO_PARTITION;
@@ -122,6 +122,9 @@ impl Turn<'_> {
         let is_returned = partition.engine(context.config.engines) != context.config.engine;
         let origin =
             if is_returned { Origin::Client(ticket) } else { Origin::Engine(from, ticket) };
+        if writes(spec) {
+            context.sessions.handed_writes.note(from, ticket);
+        }
         let request =
             Request { origin, spec, keyspace, proto, args, forwarded: None, local: agreed.local };
         clients.router.dispatch(partition, &request, agreed, partitions, context);

@@ -5,6 +5,7 @@ mod answers;
 mod channels;
 mod crossings;
 mod gather;
+mod handed_writes;
 mod joined;
 mod kept;
 mod messages;
@@ -91,6 +92,7 @@ pub(crate) struct Sessions {
     pub(crate) pause: Pause,
     pub(crate) room: ClientShare,
     pub(crate) unconfirmed: Unconfirmed,
+    pub(crate) handed_writes: handed_writes::HandedWrites,
     bug: Bug,
 }
 

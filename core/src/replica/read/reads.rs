@@ -664,8 +664,11 @@ impl Replica {
         let may_have_later_write = match read.origin {
             _ if is_ahead || reached.index < read.next_entry => false,
             Origin::Client(ticket) => context.sessions.writes_after(ticket),
-            // Only the engine of the client knows what that client has sent since.
-            Origin::Engine(..) => !read.spec.has(flag::PUBSUB),
+            Origin::Engine(engine, ticket) => {
+                let has_later = context.sessions.handed_writes.has_later(engine, ticket);
+                let has_later = planted!(has_later, context.flaw, HandedReadSeemsOvertaken => true);
+                has_later && !read.spec.has(flag::PUBSUB)
+            }
             Origin::None | Origin::Peer { .. } => false,
         };
         if !may_have_later_write {
