@@ -50,7 +50,7 @@ pub use ids::{
     ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,
 };
 pub use outputs::{
-    Buffers, DiskBatch, DiskOp, FileId, Given, Outputs, Secret, SecretOutcome, SecretWork,
+    Buffers, DiskBatch, DiskOp, FileId, Given, Outputs, Pool, Secret, SecretOutcome, SecretWork,
     SharedPart, SyncToken, Work, WorkDone,
 };
 #[cfg(any(test, feature = "planted"))]

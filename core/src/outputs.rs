@@ -111,7 +111,19 @@ pub struct Work {
     run: Box<Run>,
     number: Option<u64>,
     only_frees: bool,
-    is_search: bool,
+    pool: Pool,
+}
+
+/// A kind of [`Work`] that should have threads of its own, so that it waits for no slower kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Pool {
+    /// All but queries. Writes may wait for this work.
+    Commands,
+    /// Queries of search indexes that take up to about a quarter of a second.
+    Queries,
+    /// Those that may take seconds. An engine has at most one at a time.
+    SlowQueries,
 }
 
 /// The result of [`Work`], for the engine that asked for it.
@@ -138,7 +150,7 @@ impl Work {
         run: impl FnOnce(Option<&mut Held>) -> R + Send + 'static,
     ) -> Self {
         let run: Box<Run> = Box::new(|held| Box::new(run(held)));
-        Self { run, number: None, only_frees: false, is_search: false }
+        Self { run, number: None, only_frees: false, pool: Pool::Commands }
     }
 
     pub(crate) fn freeing<R: Any + Send>(run: impl FnOnce() -> R + Send + 'static) -> Self {
@@ -150,14 +162,13 @@ impl Work {
         self.only_frees
     }
 
-    pub(crate) fn searching(self, is_search: bool) -> Self {
-        Self { is_search, ..self }
+    pub(crate) fn in_pool(self, pool: Pool) -> Self {
+        Self { pool, ..self }
     }
 
-    /// Whether the work queries a search index, which may take seconds. Run it on a separate
-    /// thread: other work can hold up writes, and must not queue behind a query.
-    pub fn is_search(&self) -> bool {
-        self.is_search
+    /// The threads that should run it.
+    pub fn pool(&self) -> Pool {
+        self.pool
     }
 
     /// Names the work, so that a recording can say which result a turn has taken.

@@ -1,8 +1,8 @@
 //! Long commands run on threads of their own, so that they delay neither other clients nor the
 //! heartbeats of the engine.
 //!
-//! Queries of search indexes have separate threads. A partition's writes wait for some long
-//! commands, so those must not wait for slow queries.
+//! Each [`Pool`](driftless_core::Pool) has its own threads. A partition's writes wait for some long
+//! commands, so those must not wait for queries. Nor may quick queries wait for slow ones.
 
 use std::sync::Arc;
 #[cfg(not(madsim))]
@@ -11,6 +11,8 @@ use std::sync::{
     mpsc::{Receiver, Sender, channel},
 };
 
+#[cfg(not(madsim))]
+use driftless_core::Pool;
 use driftless_core::Work;
 
 use crate::inbox::{Inbox, Note};
@@ -18,6 +20,8 @@ use crate::inbox::{Inbox, Note};
 /// Commands of one kind that run at a time. More would take the processors from the engines.
 #[cfg(not(madsim))]
 const THREADS: usize = 2;
+#[cfg(not(madsim))]
+const SLOW_THREADS: usize = 1;
 
 /// The threads of a node that run long commands.
 #[derive(Clone, Debug)]
@@ -25,7 +29,9 @@ pub struct LongCommands {
     #[cfg(not(madsim))]
     commands: Sender<Job>,
     #[cfg(not(madsim))]
-    searches: Sender<Job>,
+    queries: Sender<Job>,
+    #[cfg(not(madsim))]
+    slow_queries: Sender<Job>,
 }
 
 /// Work, and the inbox for its result.
@@ -36,12 +42,20 @@ type Job = (Arc<Inbox>, Work);
 impl LongCommands {
     /// Starts the threads. They end when the last copy of this value is dropped.
     pub fn start() -> std::io::Result<Self> {
-        Ok(Self { commands: start_threads("long")?, searches: start_threads("search")? })
+        Ok(Self {
+            commands: start_threads("long", THREADS)?,
+            queries: start_threads("search", THREADS)?,
+            slow_queries: start_threads("slow-search", SLOW_THREADS)?,
+        })
     }
 
     /// Runs a command. The engine gets a note with the result.
     pub fn run(&self, from: &Arc<Inbox>, work: Work) {
-        let jobs = if work.is_search() { &self.searches } else { &self.commands };
+        let jobs = match work.pool() {
+            Pool::Queries => &self.queries,
+            Pool::SlowQueries => &self.slow_queries,
+            _ => &self.commands,
+        };
         // The threads end only after this value.
         let sent = jobs.send((from.clone(), work));
         debug_assert!(sent.is_ok(), "the threads wait for more");
@@ -49,11 +63,11 @@ impl LongCommands {
 }
 
 #[cfg(not(madsim))]
-fn start_threads(name: &str) -> std::io::Result<Sender<Job>> {
+fn start_threads(name: &str, count: usize) -> std::io::Result<Sender<Job>> {
     // Engines limit the number of their waiting commands.
     let (jobs, waiting) = channel();
     let waiting = Arc::new(Mutex::new(waiting));
-    for number in 0..THREADS {
+    for number in 0..count {
         let waiting = waiting.clone();
         std::thread::Builder::new().name(format!("{name}-{number}")).spawn(move || {
             let _guard = EndNodeOnPanic;

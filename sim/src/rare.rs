@@ -163,6 +163,8 @@ crate::tally::counted! {
         HitsComparedAcross,
         /// A replica needs more than one turn to build an index.
         IndexBuilding,
+        /// A query needs more steps than a quick one has, and runs again as a slow one.
+        SlowQuery,
     }
 }
 

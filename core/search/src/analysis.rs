@@ -5,9 +5,8 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use driftless_json::{Kind as JsonKind, Number, Steps, Value};
+use driftless_json::{Kind as JsonKind, Limit, Number, Steps, Value};
 
-use crate::definition::Definition;
 use crate::error::{Error, invalid, quoted};
 use crate::field::{Field, FieldId, Kind};
 use crate::index::Document;
@@ -16,36 +15,42 @@ use crate::text;
 use crate::vector::Shape;
 use crate::words::parse_number;
 
-/// The steps for a byte of text that is split into words.
-pub(crate) const TEXT_STEPS: usize = 16;
-/// Comparing this many bytes takes a step.
-const BYTES_A_STEP: usize = 16;
+/// The steps for taking a value from a document, beside one for each byte.
+const VALUE_STEPS: usize = 64;
+/// The steps for looking up a field of a hash. A small hash is searched from its beginning.
+pub(crate) const LOOKUP_STEPS: usize = 512;
+/// The steps that the path of one field may take, and the further ones for each byte of its document.
+/// A turn cannot end amid a path.
+const PATH_STEPS: u64 = 1 << 20;
+const PATH_STEPS_A_BYTE: u64 = 32;
 /// The bytes that each value counts towards [`INDEXED_BYTES_MAX`], beside those of its text.
 const VALUE_BYTES: usize = 8;
 
-/// The values of a document. A document has none if any of them does not fit its field.
+/// The values of a document, in the fields that have been read.
 #[derive(Debug, Default)]
 pub(crate) struct Analysis {
-    /// Each word and each tag, as often as it occurs.
-    pub(crate) occurrences: Vec<Occurrence>,
+    /// Those of each field.
+    pub(crate) searchable: Vec<Vec<Searchable>>,
+    /// Also those of fields with NOINDEX.
     pub(crate) numbers: Vec<(FieldId, f64)>,
     /// In their stored form.
     pub(crate) vectors: Vec<(FieldId, Vec<u8>)>,
-    /// The fields with INDEXMISSING that it lacks.
-    pub(crate) missing: Vec<FieldId>,
     /// What each text or tag with SORTABLE sorts by.
     pub(crate) sort_texts: Vec<(FieldId, Vec<u8>)>,
-    /// The number of its words.
-    pub(crate) length: u32,
-    indexed_bytes: usize,
+    pub(crate) indexed_bytes: usize,
 }
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Occurrence {
-    pub(crate) field: FieldId,
-    pub(crate) term: String,
-    /// Counts the words of its field. Stop words take no position.
-    pub(crate) position: u32,
+/// A value by which queries can find its document.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Searchable {
+    Text(String),
+    Tags {
+        tags: Vec<u8>,
+        separator: Option<u8>,
+    },
+    Number(f64),
+    /// A field with INDEXMISSING has no value.
+    Missing,
 }
 
 /// One value of a field, as its document has it.
@@ -56,57 +61,74 @@ pub(crate) enum Raw<'a> {
 }
 
 impl Analysis {
-    /// Reads a document. The result depends on nothing else, so it can be repeated for its removal.
-    pub(crate) fn of(
+    /// Reads the next field, and adds its steps to `spent`. The outcome depends only on the document
+    /// and the definition, so it can be repeated for a removal.
+    pub(crate) fn read(
+        &mut self,
+        field: &Field,
         document: &impl Document,
-        definition: &Definition,
         spent: &mut u64,
-    ) -> Result<Self, Error> {
-        let steps = &mut Steps::new(u64::MAX);
+    ) -> Result<(), Error> {
+        let steps = &mut Steps::new(PATH_STEPS + document.bytes() as u64 * PATH_STEPS_A_BYTE);
         steps.allow(document.bytes());
-        let mut analysis = Self::default();
-        let outcome = definition.each_field().try_for_each(|(id, field)| {
-            let added = analysis.add(id, definition, document, steps);
-            added.map_err(|why| invalid!("field `{}`: {why}", quoted(&field.name)))
+        let values = values_of(field, document, steps).map_err(|error| match error {
+            Error::Pause => Limit::Steps.into(),
+            other => other,
         });
         *spent += steps.taken();
-        outcome.map(|()| analysis)
+        let searchable = values.and_then(|values| self.add(field, values.as_deref(), spent));
+        let explain = |why| invalid!("field `{}`: {why}", quoted(&field.name));
+        self.searchable.push(searchable.map_err(explain)?);
+        Ok(())
+    }
+
+    /// Leaves out the searchable values of each field in which another analysis has the same.
+    pub(crate) fn drop_common(&mut self, other: &mut Self) {
+        for (own, other) in self.searchable.iter_mut().zip(&mut other.searchable) {
+            if own == other {
+                own.clear();
+                other.clear();
+            }
+        }
     }
 
     fn add(
         &mut self,
-        id: FieldId,
-        definition: &Definition,
-        document: &impl Document,
-        steps: &mut Steps,
-    ) -> Result<(), Error> {
-        let field = definition.field(id);
-        let Some(values) = values_of(field, document, steps)? else {
-            self.missing.extend(field.flags.index_missing.then_some(id));
-            return Ok(());
+        field: &Field,
+        values: Option<&[Raw<'_>]>,
+        spent: &mut u64,
+    ) -> Result<Vec<Searchable>, Error> {
+        let id = FieldId::try_from(self.searchable.len()).expect("each field is read once");
+        let mut searchable = Vec::new();
+        let Some(values) = values else {
+            searchable.extend(field.flags.index_missing.then_some(Searchable::Missing));
+            return Ok(searchable);
         };
         if let Kind::Vector(shape) = &field.kind {
             self.count_bytes(shape.stored_bytes())?;
-            steps.spend(shape.stored_bytes() + values.len() * Number::STEPS)?;
-            self.vectors.push((id, read_vector(shape, &values)?));
-            return Ok(());
+            *spent += (shape.stored_bytes() + values.len() * Number::STEPS) as u64;
+            self.vectors.push((id, read_vector(shape, values)?));
+            return Ok(searchable);
         }
-        let mut position = 0;
-        for value in &values {
+        for value in values {
             self.count_bytes(value.len())?;
-            steps.spend(value.len() * TEXT_STEPS)?;
-            match field.kind {
-                Kind::Text { .. } => {
-                    position = self.add_words(id, definition, &value.text(field)?, position);
+            *spent += (VALUE_STEPS + value.len()) as u64;
+            let value = match field.kind {
+                Kind::Text { .. } => Searchable::Text(text::decode(&value.text(field)?).into()),
+                Kind::Tag { separator } => {
+                    Searchable::Tags { tags: value.text(field)?.into(), separator }
                 }
-                Kind::Tag { separator } => self.add_tags(id, field, &value.text(field)?, separator),
-                Kind::Numeric | Kind::Vector(_) => self.numbers.push((id, value.number()?)),
+                Kind::Numeric | Kind::Vector(_) => Searchable::Number(value.number()?),
+            };
+            if let Searchable::Number(number) = value {
+                self.numbers.push((id, number));
             }
+            searchable.extend((!field.flags.no_index).then_some(value));
         }
         if field.flags.sortable && !matches!(field.kind, Kind::Numeric) {
-            self.sort_texts.extend(sort_text(field, &values).map(|text| (id, text.into_owned())));
+            self.sort_texts.extend(sort_text(field, values).map(|text| (id, text.into_owned())));
         }
-        Ok(())
+        Ok(searchable)
     }
 
     fn count_bytes(&mut self, bytes: usize) -> Result<(), Error> {
@@ -116,60 +138,6 @@ impl Analysis {
         }
         Ok(())
     }
-
-    /// Adds the words of a value from a position on. Returns the position of the next value. It
-    /// leaves a gap, so that no phrase spans two values.
-    fn add_words(&mut self, id: FieldId, definition: &Definition, value: &[u8], from: u32) -> u32 {
-        let flags = definition.field(id).flags;
-        if flags.no_index {
-            return from;
-        }
-        let mut words = text::words(&text::decode(value));
-        words.retain(|word| !definition.is_stop_word(word));
-        self.length += words.len() as u32;
-        words.extend((value.is_empty() && flags.index_empty).then(String::new));
-        let next = from + words.len() as u32 + 1;
-        let occurrence = |(position, term)| Occurrence { field: id, term, position };
-        self.occurrences.extend((from..).zip(words).map(occurrence));
-        next
-    }
-
-    fn add_tags(&mut self, id: FieldId, field: &Field, value: &[u8], separator: Option<u8>) {
-        if field.flags.no_index {
-            return;
-        }
-        for tag in value.split(|byte| Some(*byte) == separator) {
-            let term = fold_tag(field, &text::decode(tag.trim_ascii()));
-            if !term.is_empty() || field.flags.index_empty {
-                self.occurrences.push(Occurrence { field: id, term, position: 0 });
-            }
-        }
-    }
-}
-
-/// Whether two documents have the same values in all fields. Then they have the same [`Analysis`],
-/// if the first has one.
-pub(crate) fn have_same_values<D: Document>(
-    documents: [&D; 2],
-    definition: &Definition,
-    spent: &mut u64,
-) -> bool {
-    // Each has the steps of its analysis, so a path that is too costly there fails here too.
-    let [mut own_steps, mut other_steps] = documents.map(|document| {
-        let mut steps = Steps::new(u64::MAX);
-        steps.allow(document.bytes());
-        steps
-    });
-    let is_same = definition.each_field().all(|(_, field)| {
-        let own = values_of(field, documents[0], &mut own_steps);
-        let other = values_of(field, documents[1], &mut other_steps);
-        let (Ok(own), Ok(other)) = (own, other) else { return false };
-        *spent +=
-            own.iter().flatten().map(|value| value.len() / BYTES_A_STEP).sum::<usize>() as u64;
-        own == other
-    });
-    *spent += own_steps.taken() + other_steps.taken();
-    is_same
 }
 
 /// A tag of a document or a query, in the case that an index holds.
@@ -185,6 +153,7 @@ pub(crate) fn values_of<'a>(
     steps: &mut Steps,
 ) -> Result<Option<Vec<Raw<'a>>>, Error> {
     let Some(path) = &field.path else {
+        steps.spend(LOOKUP_STEPS.min(document.bytes()))?;
         return Ok(document.field(&field.identifier).map(|bytes| vec![Raw::Bytes(bytes)]));
     };
     let mut found = path.select(document.text(), steps)?;
@@ -231,12 +200,6 @@ fn read_vector(shape: &Shape, values: &[Raw<'_>]) -> Result<Vec<u8>, Error> {
     }
     let numbers: Result<Vec<f64>, Error> = values.iter().map(|value| value.number()).collect();
     shape.read_numbers(&numbers?)
-}
-
-impl PartialEq for Raw<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        self.bytes() == other.bytes()
-    }
 }
 
 impl<'a> Raw<'a> {

@@ -17,6 +17,8 @@ pub enum Error {
     Pause,
     /// A deadline of a document has passed, and the document has yet to change.
     Overdue,
+    /// The fields of a hit have more bytes than the reply may.
+    TooLarge,
     /// The input is wrong, unknown or too large. The text says why.
     Invalid(String),
 }
@@ -35,6 +37,7 @@ impl fmt::Display for Error {
         f.write_str(match self {
             Self::Pause => "the query has paused",
             Self::Overdue => "a document is about to expire",
+            Self::TooLarge => "the fields of a hit are too large",
             Self::Invalid(text) => text,
         })
     }

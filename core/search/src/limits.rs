@@ -9,8 +9,8 @@ pub const DEFINITION_BYTES_MAX: usize = 64 << 10;
 /// The dimensions of a vector.
 pub const DIMENSIONS_MAX: usize = 32_768;
 
-/// The bytes of the texts, tags, numbers and vectors that an index takes from one document. A
-/// document is indexed at once.
+/// The bytes of the texts, tags, numbers and vectors that an index takes from one document. Later
+/// writes wait until a document is indexed.
 pub const INDEXED_BYTES_MAX: usize = 1 << 20;
 /// The bytes of a text that count for its order.
 pub const SORTED_BYTES_MAX: usize = 1 << 10;

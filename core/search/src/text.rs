@@ -46,13 +46,22 @@ pub(crate) fn fold(text: &str) -> String {
     lower.map(|letter| if letter == 'ς' { 'σ' } else { letter }).collect()
 }
 
-/// Whether a character ends a word: white space, and all punctuation but `_`.
+/// Whether a character ends a word: white space, and the usual punctuation but `_`.
 pub(crate) fn is_separator(letter: char) -> bool {
     if letter.is_ascii() {
         return !letter.is_ascii_alphanumeric() && letter != '_';
     }
-    let is_punctuation =
-        matches!(letter, '¡' | '«' | '»' | '¿' | '\u{2010}'..='\u{2027}' | '、' | '。' | '，');
+    let is_punctuation = matches!(
+        letter,
+        '¡' | '«' | '»' | '¿'
+            // Arabic and Devanagari.
+            | '،' | '؛' | '؟' | '۔' | '।' | '॥'
+            // Dashes, quotes, bullets and ellipses.
+            | '\u{2010}'..='\u{2027}' | '\u{2030}'..='\u{203E}'
+            // Chinese and Japanese, with the wide forms of ASCII.
+            | '、' | '。' | '〈'..='】' | '〔'..='〟' | '・'
+            | '！'..='／' | '：'..='＠' | '［'..='＾' | '｀' | '｛'..='･'
+    );
     is_punctuation || letter.is_whitespace()
 }
 
@@ -76,15 +85,20 @@ pub(crate) fn take_word<'a>(text: &mut &'a str) -> Cow<'a, str> {
     word
 }
 
-/// The words of a text, in lower case.
-pub(crate) fn words(mut text: &str) -> Vec<String> {
-    let mut words = Vec::new();
+/// Takes the first word of a text, in lower case.
+pub(crate) fn next_word(text: &mut &str) -> Option<String> {
     while let Some(start) = text.find(begins_word) {
-        text = &text[start..];
-        let word = take_word(&mut text);
+        *text = &text[start..];
+        let word = take_word(text);
         if !word.is_empty() {
-            words.push(fold(&word));
+            return Some(fold(&word));
         }
     }
-    words
+    *text = "";
+    None
+}
+
+/// All its words.
+pub(crate) fn words(mut text: &str) -> Vec<String> {
+    core::iter::from_fn(|| next_word(&mut text)).collect()
 }

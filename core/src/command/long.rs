@@ -19,11 +19,12 @@ use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, Refusal};
 use crate::command::scope::Scope;
 use crate::command::scripts::Rerun;
-use crate::command::search::{FT_SEARCH, index_of_step};
+use crate::command::search::{FT_SEARCH, index_of_step, is_slow_step};
 use crate::command::spec::Spec;
 use crate::command::transaction::{Queued, Transaction};
 use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
+use crate::outputs::Pool;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::store::{Content, Store, Text, Value, Version};
 use crate::time::WallTime;
@@ -240,9 +241,15 @@ impl LongCommand {
         self.store.has_loan()
     }
 
-    /// Whether it queries a search index.
-    pub(crate) fn is_search(&self) -> bool {
-        self.spec.id == FT_SEARCH
+    /// The threads that should run it.
+    pub(crate) fn pool(&self) -> Pool {
+        if self.spec.id != FT_SEARCH {
+            Pool::Commands
+        } else if is_slow_step(self.spec, &self.args.decode(&mut ArgsBuffer::default())) {
+            Pool::SlowQueries
+        } else {
+            Pool::Queries
+        }
     }
 
     /// Bounds its reply, as [`Reply::within`] does.

@@ -14,6 +14,7 @@ mod receiver;
 mod request;
 mod scan;
 mod shortage;
+mod slow_query;
 pub(crate) mod window;
 mod work;
 mod written;

@@ -16,10 +16,12 @@ use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::{Identity, LongCommand, Scope, can_run_later};
 use crate::config::{Flaw, planted};
+use crate::context::slow_query::SlowQuery;
 use crate::context::work::{recall_script, refuse_apart, start_apart, start_twin};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
 use crate::message::Fate;
+use crate::outputs::Pool;
 use crate::resp::Reply;
 use crate::session::{Client, ENGINE, Holding, LOST, NO_ROOM};
 use crate::store::Store;
@@ -109,6 +111,7 @@ pub(crate) struct ReadQueue {
     paused: BTreeMap<Way, Instant>,
     /// Bytes of long replies that other engines have not confirmed.
     passed: BTreeMap<Way, usize>,
+    pub(crate) slow_query: SlowQuery,
 }
 
 impl ReadQueue {
@@ -354,7 +357,9 @@ pub(super) fn push(
 ) {
     let memory = command.own_memory();
     let (cost, is_bound) = command.reply_size();
-    let reply = is_bound.then_some(cost);
+    // Room for the largest reply would keep other reads waiting for seconds. There is only one.
+    let is_slow = command.pool() == Pool::SlowQueries;
+    let reply = (is_bound || is_slow).then_some(cost);
     add(Read { job: Job::Command(command), origin, name, place: 0, reply, cost, memory }, context);
 }
 

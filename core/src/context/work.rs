@@ -9,7 +9,7 @@ use crate::context::{Context, Origin, read_queue};
 use crate::crdt::WriteApart;
 use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Fragment, Opening, Ticket, open_answer};
-use crate::outputs::{Work, WorkDone};
+use crate::outputs::{Pool, Work, WorkDone};
 use crate::ring::Change;
 use crate::session::LOST;
 use crate::time::Instant;
@@ -80,6 +80,9 @@ pub(crate) fn command_apart(
     name: (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
+    if command.pool() == Pool::SlowQueries {
+        context.read_queue.slow_query.begin(name);
+    }
     if origin == Origin::None || command.borrows() || !context.sessions.room.is_limited() {
         start_apart(command, origin, name, context);
     } else {
@@ -115,7 +118,7 @@ pub(super) fn start_apart(
     (partition, number): (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    let is_search = command.is_search();
+    let pool = command.pool();
     let work = Work::sharing(move |held| {
         if let Some(held) = held {
             held.push(Box::new(command.shared_keys()));
@@ -124,7 +127,7 @@ pub(super) fn start_apart(
         result.reply = result.reply.map(|reply| origin.prepare(partition, reply, result.found));
         Done::Command { partition, number, result: Box::new(result) }
     });
-    context.out.work.push(work.searching(is_search));
+    context.out.work.push(work.in_pool(pool));
 }
 
 /// Lets another thread build the reply of a twin.

@@ -3,8 +3,8 @@
 //! **Invariant: a replica applies nothing while keys from an earlier turn wait for its indexes.**
 //! So the noted keys are those of one turn, and a query never waits for later writes.
 //!
-//! **Invariant: no entry waits for a scan, or for memory.** An index that does not fit is emptied,
-//! and the keys are served as before.
+//! **Invariant: no entry waits for more than one key of a scan, or for memory.** An index that does
+//! not fit is emptied, and the keys are served as before.
 
 use alloc::boxed::Box;
 

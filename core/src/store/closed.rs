@@ -7,7 +7,7 @@
 use crate::bytes::Reader;
 use crate::ids::{Epoch, Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::store::{Store, Version};
+use crate::store::{INDEXED_KEYSPACE, INDEXES, Store, Version};
 
 /// The key with `epoch u64 | keyspaces u16`. Writes look into the other hidden keyspaces once those
 /// have a key, but never into this one.
@@ -30,11 +30,12 @@ impl Store {
         read().unwrap_or_default()
     }
 
-    /// Closes those of some keyspaces that are empty, and opens all others, unless the ring of a
-    /// later epoch has decided that.
+    /// Closes those of some keyspaces that have neither keys nor indexes, and opens all others,
+    /// unless the ring of a later epoch has decided that.
     pub fn close(&mut self, epoch: Epoch, wanted: KeyspaceSet, version: Version) {
         if epoch > self.closed().0 {
-            let empty = wanted.iter().filter(|keyspace| self.len(*keyspace) == 0);
+            let has_index = |keyspace| keyspace == INDEXED_KEYSPACE && self.get(INDEXES).is_some();
+            let empty = wanted.iter().filter(|it| self.len(*it) == 0 && !has_index(*it));
             let closed = empty.fold(KeyspaceSet::default(), KeyspaceSet::with);
             let value = [&epoch.0.to_le_bytes()[..], &closed.0.to_le_bytes()].concat();
             self.set(CLOSED, &value, None, version);
@@ -47,6 +48,14 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
+
+    #[test]
+    fn a_keyspace_with_an_index_stays_open() {
+        let mut store = Store::new(1);
+        store.set(INDEXES, b"a catalog", None, Version(1));
+        store.close(Epoch(5), KeyspaceSet(0b11), Version(2));
+        assert_eq!(store.closed(), (Epoch(5), KeyspaceSet(0b10)));
+    }
 
     #[test]
     fn empty_keyspaces_close_and_only_a_later_epoch_opens_them() {

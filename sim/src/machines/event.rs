@@ -28,7 +28,7 @@ pub(crate) enum SimEvent {
     /// Passwords have been hashed.
     Secrets { node: u8, thread: u8, boot: u32 },
     /// A long command has run.
-    Worked { node: u8, thread: u8, boot: u32 },
+    Worked { node: u8, thread: u8, boot: u32, is_slow_query: bool },
     /// A client acts.
     Client { client: u32 },
     /// The next planned fault.

@@ -6,7 +6,7 @@ use driftless_core::cluster::Cluster;
 use driftless_core::extra::ReadToken;
 use driftless_core::{
     ClientId, Engine, EngineId, Instant, Liveness, NodeId, Now, Scans, SecretOutcome, SyncToken,
-    Work, WorkDone,
+    WorkDone,
 };
 
 use crate::check::message_loop::Chain;
@@ -17,6 +17,7 @@ use crate::machines::addresses::Address;
 use crate::machines::disks::Worker;
 use crate::machines::reads::Reader;
 use crate::machines::reports::Reported;
+use crate::machines::work::Pools;
 use crate::pool::Pool;
 use crate::queue::Time;
 
@@ -104,7 +105,7 @@ pub(crate) struct Thread {
     /// Passwords being hashed, in the order in which they finish.
     pub(crate) secrets: VecDeque<(u64, Vec<SecretOutcome>)>,
     /// Long commands that run on other threads.
-    pub(crate) work: VecDeque<Work>,
+    pub(crate) work: Pools,
     /// The thread is busy until then.
     pub(crate) busy_until: Time,
     /// Whether a turn is scheduled.
@@ -121,6 +122,8 @@ pub(crate) struct Thread {
     pub(crate) scans: Scans,
     /// Number of latest turns without an input, an output or a long sleep.
     pub(crate) idle_turns: u32,
+    /// The memory of its indexes after the last turn that had nothing else to show.
+    pub(crate) index_memory: usize,
     /// The longest chain among the messages that have arrived since the last turn.
     pub(crate) chain: Chain,
     /// By collection: its pages when they were last counted.
@@ -247,7 +250,7 @@ impl Thread {
 
             sends: false,
             secrets: VecDeque::new(),
-            work: VecDeque::new(),
+            work: Pools::default(),
             stalled: VecDeque::new(),
             partial: vec![Vec::new(); nodes],
             tails: vec![Vec::new(); nodes],
@@ -260,6 +263,7 @@ impl Thread {
             turns: 0,
             scans: Scans::default(),
             idle_turns: 0,
+            index_memory: 0,
             chain: Chain::default(),
             pages: Vec::new(),
         }
@@ -276,7 +280,7 @@ impl Thread {
             }
         }
         self.secrets.clear();
-        self.work.clear();
+        self.work = Pools::default();
         for (_, bytes) in self.stalled.drain(..) {
             pool.give(bytes);
         }

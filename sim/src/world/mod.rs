@@ -273,8 +273,8 @@ impl World {
             SimEvent::Secrets { node, thread, boot } => {
                 self.machines.secrets_done(node.into(), thread.into(), boot);
             }
-            SimEvent::Worked { node, thread, boot } => {
-                self.worked(node.into(), thread.into(), boot);
+            SimEvent::Worked { node, thread, boot, is_slow_query } => {
+                self.worked(node.into(), thread.into(), boot, is_slow_query);
             }
             SimEvent::DiskError { node, thread, boot } => {
                 context!(self).disk_error(node as usize, thread as usize, boot);

@@ -117,6 +117,7 @@ impl World {
         call!(Turn::finish(turn));
         let too_long = short_turns::end_turn(node, engine, taken);
         let busy = caused || !out.is_empty() || works_on(engine);
+        let busy = busy || has_indexed(engine, &mut state.index_memory);
         self.check_idle(node, thread, time.mono, busy, &out);
         if let Some(what) = too_long {
             self.report_violation(short_turns::NAME, what);
@@ -470,11 +471,11 @@ impl World {
     }
 
     /// One of the commands has run, not necessarily the one for which this event was scheduled.
-    pub(super) fn worked(&mut self, node: usize, thread: usize, boot: u32) {
+    pub(super) fn worked(&mut self, node: usize, thread: usize, boot: u32, is_slow_query: bool) {
         if self.machines.nodes[node].boot != boot {
             return;
         }
-        if let Some(work) = self.machines.nodes[node].threads[thread].work.pop_front() {
+        if let Some(work) = self.machines.nodes[node].threads[thread].work.take(is_slow_query) {
             let done = work.run();
             if clients!(self).note_work(&done) {
                 self.counts.coverage.reach(Situation::CommandRanLong);
@@ -496,6 +497,14 @@ fn report_unsent(
             call!(Turn::peer_unsent(turn, NodeId(to as u32 + 1), network.unsent((node, to), now)));
         }
     }
+}
+
+/// Whether the indexes have grown or shrunk since they had `memory`. A scan has no other effect.
+#[cold]
+fn has_indexed(engine: &Engine, memory: &mut usize) -> bool {
+    let views = engine.partitions().filter_map(|partition| engine.view(partition));
+    let now = views.map(|view| view.store().index_memory()).sum();
+    mem::replace(memory, now) != now
 }
 
 /// Whether entries wait to be applied, or removed values to be freed. Both take many turns if each

@@ -65,7 +65,7 @@ fn answer(request: &Request<'_>, indexes: &[Index<'_>]) -> Result<String, Error>
         assert!(hit.score.is_finite() && !hit.distance.is_nan(), "{hit:?}");
         for reader in &mut readers {
             if reader.version_of(hit.key)?.is_some() {
-                contents.push(reader.contents(&query, hit.key)?);
+                contents.push(reader.contents(&query, hit.key, 1 << 20)?);
             }
         }
     }

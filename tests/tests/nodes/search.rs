@@ -231,7 +231,7 @@ fn eviction_allows_for_the_part_of_an_index_that_goes_with_each_key() {
 
 /// SORT runs on another thread, and the writes of its partition wait for it.
 #[test]
-fn slow_queries_hold_up_neither_a_long_command_nor_writes() {
+fn slow_queries_hold_up_no_other_query_no_long_command_and_no_write() {
     const QUERIES: usize = 4;
 
     let cluster = Cluster::start(1, &["--engines", "1"]);
@@ -257,8 +257,28 @@ fn slow_queries_hold_up_neither_a_long_command_nor_writes() {
     let least: Vec<u32> = command("SORT numbers LIMIT 0 1").query(&mut writer).unwrap();
     assert_eq!(least, [0]);
     let () = writer.set("other", 1).unwrap();
+    // This one is too long for a turn, but not slow.
+    let pair = cmd("FT.SEARCH").arg(&["texts", "\"ab ab\"", "LIMIT", "0", "0"]).query(&mut writer);
+    assert_eq!(pair, Ok((1,)));
     for searcher in searchers {
         let reply = searcher.peek(&mut [0]).map_err(|error| error.kind());
         assert_eq!(reply, Err(ErrorKind::WouldBlock), "the commands have waited for a query");
     }
+}
+
+#[test]
+fn keyspace_0_becomes_eventual_only_without_indexes_and_then_lists_none() {
+    let cluster = Cluster::start(1, &[]);
+    ring::settled(&cluster, 1);
+    let mut client = client(&cluster, 0);
+    command("FT.CREATE notes SCHEMA n NUMERIC").exec(&mut client).unwrap();
+    let change = ["set", "kind.0", "eventual", "--wait"];
+    let error = ring::command(&cluster, &change).expect_err("the keyspace has an index");
+    assert!(error.contains("flush it"), "{error}");
+
+    command("FT.DROPINDEX notes").exec(&mut client).unwrap();
+    ring::command(&cluster, &change).unwrap();
+    let names: Vec<String> =
+        until("it is eventual", || command("FT._LIST").query(&mut client).ok());
+    assert_eq!(names, [""; 0]);
 }

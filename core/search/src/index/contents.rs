@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use driftless_json::{Kind, Path};
 
+use crate::analysis::LOOKUP_STEPS;
 use crate::error::Error;
 use crate::index::{Document, Id, Reader, Records, SEEK_STEPS, VISIT_STEPS};
 use crate::query::{Query, Source};
@@ -23,11 +24,12 @@ pub struct Content<'a> {
 }
 
 impl<'a, R: Records, D: Document> Reader<'a, R, D> {
-    /// The fields of a hit that this index has.
+    /// The fields of a hit that this index has. It copies at most about `most` bytes.
     pub fn contents<'q>(
         &mut self,
         query: &'q Query<'_>,
         key: &[u8],
+        most: usize,
     ) -> Result<Vec<Content<'q>>, Error>
     where
         'a: 'q,
@@ -37,9 +39,14 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let id = index.find(key).expect("the index has the hit");
         let document = &index.entry(id).document;
         let mut contents = Vec::new();
+        let mut bytes = 0;
         for output in &query.outputs {
             if let Some(value) = self.output(query, &output.source, id)? {
                 self.spend((output.name.len() + value.len()) / BYTES_A_STEP)?;
+                bytes += value.len();
+                if bytes > most {
+                    return Err(Error::TooLarge);
+                }
                 contents.push(Content { name: &output.name, value });
             }
         }
@@ -79,12 +86,17 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
                 let field = index.definition.field(*field);
                 match &field.path {
                     Some(path) => self.first_match(path, document),
-                    None => Ok(document.field(&field.identifier).map(Cow::Borrowed)),
+                    None => self.field(&field.identifier, document),
                 }
             }
-            Source::Named(name) => Ok(document.field(name).map(Cow::Borrowed)),
+            Source::Named(name) => self.field(name, document),
             Source::Path(path) => self.first_match(path, document),
         }
+    }
+
+    fn field(&mut self, name: &[u8], document: &'a D) -> Result<Option<Cow<'a, [u8]>>, Error> {
+        self.spend(LOOKUP_STEPS.min(document.bytes()))?;
+        Ok(document.field(name).map(Cow::Borrowed))
     }
 
     /// A string has no quotes, a boolean is 1 or 0, and `null` is left out.

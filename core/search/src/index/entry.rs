@@ -2,10 +2,11 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crate::analysis::Analysis;
+use crate::error::Error;
 use crate::field::FieldId;
 use crate::index::{Document, ordered};
 
@@ -16,17 +17,23 @@ const OVERHEAD_BYTES: usize = 32;
 pub(super) struct Entry<D> {
     pub(super) key: Box<[u8]>,
     pub(super) document: D,
-    /// Whether a value does not fit its field, so that no query finds the document.
-    pub(super) has_failed: bool,
+    /// Why no query finds the document, if a value does not fit its field.
+    pub(super) failure: Option<Box<str>>,
     /// The number of its words.
     pub(super) length: u32,
     /// `field | length u16 | bytes` for each number, and for each text or tag with SORTABLE.
     kept: Box<[u8]>,
 }
 
+impl<D> Entry<D> {
+    pub(super) fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+}
+
 impl<D: Document> Entry<D> {
-    /// Without an analysis, the document has failed.
-    pub(super) fn new(key: &[u8], document: D, analysis: Option<&Analysis>) -> Self {
+    /// The entry of a document whose words are not counted yet.
+    pub(super) fn new(key: Box<[u8]>, document: D, analysis: &Analysis) -> Self {
         let mut kept = Vec::new();
         let mut keep = |field: FieldId, bytes: &[u8]| {
             let length = u16::try_from(bytes.len()).expect("sorted texts are short");
@@ -34,26 +41,18 @@ impl<D: Document> Entry<D> {
             kept.extend(length.to_le_bytes());
             kept.extend_from_slice(bytes);
         };
-        if let Some(analysis) = analysis {
-            for (field, number) in &analysis.numbers {
-                keep(*field, &ordered(*number).to_be_bytes());
-            }
-            for (field, text) in &analysis.sort_texts {
-                keep(*field, text);
-            }
+        for (field, number) in &analysis.numbers {
+            keep(*field, &ordered(*number).to_be_bytes());
         }
-        Self {
-            key: key.into(),
-            document,
-            has_failed: analysis.is_none(),
-            length: analysis.map_or(0, |it| it.length),
-            kept: kept.into(),
+        for (field, text) in &analysis.sort_texts {
+            keep(*field, text);
         }
+        Self { key, document, failure: None, length: 0, kept: kept.into() }
     }
 
-    /// The same entry for another document with the same values.
-    pub(super) fn with_document(&self, document: D) -> Self {
-        Self { key: self.key.clone(), document, kept: self.kept.clone(), ..*self }
+    pub(super) fn failed(key: Box<[u8]>, document: D, why: &Error) -> Self {
+        let failure = Some(why.to_string().into());
+        Self { key, document, failure, length: 0, kept: Box::default() }
     }
 
     /// The values that it keeps for a field. They sort as their bytes do.
@@ -77,14 +76,15 @@ impl<D: Document> Entry<D> {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let own = self.key.len() + self.kept.len() + self.document.own_memory();
+        let failure = self.failure.as_deref().map_or(0, str::len);
+        let own = self.key.len() + self.kept.len() + failure + self.document.own_memory();
         OVERHEAD_BYTES + size_of::<Self>() + own
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { key, document, has_failed, length, kept } = self;
+        let Self { key, document, failure, length, kept } = self;
         let version = document.version();
         let deadlines = [document.first_deadline(), document.last_deadline()];
-        format!("{}: {version} {deadlines:?} {has_failed} {length} {kept:?}", key.escape_ascii())
+        format!("{}: {version} {deadlines:?} {failure:?} {length} {kept:?}", key.escape_ascii())
     }
 }

@@ -151,7 +151,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         }
         let has_failures = self.index.counts.failures > 0;
         let found = (0..).zip(entries.iter()).filter(|(_, entry)| {
-            entry.as_ref().is_some_and(|entry| !(has_failures && entry.has_failed))
+            entry.as_ref().is_some_and(|entry| !(has_failures && entry.has_failed()))
         });
         Ok(found.map(|(id, _)| id).collect())
     }

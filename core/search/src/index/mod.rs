@@ -4,18 +4,22 @@
 //! that document again, and a clone of the index answers a whole query by itself.
 //!
 //! * `record`: the layout of the sorted records. `paged` and `vectors`: the other storage.
+//! * `update`: the change of one document. `gathering`: the records of its values.
 //! * `reader`: one query at one moment. `matching`, `best` and `contents`: its three parts.
 
 mod best;
 mod contents;
 mod entry;
+mod gathering;
 mod matching;
 mod paged;
 mod reader;
 mod record;
 mod sets;
+mod update;
 mod vectors;
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,11 +29,11 @@ pub use contents::Content;
 pub use reader::{Counts, Failure, Moment, Reader};
 pub(crate) use record::ordered;
 
-use crate::analysis::{Analysis, have_same_values};
 use crate::definition::Definition;
 use crate::field::FieldId;
 use entry::Entry;
 use paged::Paged;
+use update::Update;
 use vectors::Vectors;
 
 /// The number of a document in its index. Numbers are reused, and decide no result.
@@ -85,6 +89,8 @@ pub struct Index<R, D> {
     /// Of all entries, also those that have expired.
     counts: Counts,
     entry_bytes: usize,
+    /// The update that has paused. A clone lacks it.
+    update: Option<Box<Update<D>>>,
 }
 
 impl<R: Clone, D> Clone for Index<R, D> {
@@ -94,6 +100,7 @@ impl<R: Clone, D> Clone for Index<R, D> {
             records: self.records.clone(),
             entries: self.entries.clone(),
             vectors: self.vectors.clone(),
+            update: None,
             ..*self
         }
     }
@@ -112,6 +119,7 @@ impl<R: Records, D: Document> Index<R, D> {
             entries: Paged::default(),
             counts: Counts::default(),
             entry_bytes: 0,
+            update: None,
         }
     }
 
@@ -128,39 +136,8 @@ impl<R: Records, D: Document> Index<R, D> {
     /// Bytes of memory. A removed document leaves a few, until another one takes its number.
     pub fn memory(&self) -> usize {
         let vectors: usize = self.vectors.iter().map(|(_, vectors)| vectors.memory()).sum();
-        self.records.memory() + self.entries.memory() + self.entry_bytes + vectors
-    }
-
-    /// Replaces the document of a key. Returns the steps that this has taken.
-    pub fn update(&mut self, key: &[u8], document: Option<D>) -> u64 {
-        let mut spent = SEEK_STEPS as u64;
-        let known = self.find(key);
-        if known.is_none() && document.is_none() {
-            return spent;
-        }
-        let id = known.unwrap_or_else(|| self.unused_id());
-        let before;
-        let after;
-        match document {
-            Some(document) if known.is_some() && self.has_values_of(id, &document, &mut spent) => {
-                before = record::deadlines_of(id, self.entry(id));
-                self.exchange(id, document);
-                after = record::deadlines_of(id, self.entry(id));
-            }
-            Some(document) => {
-                before = self.take_out(id, &mut spent);
-                after = self.put_in(id, key, document, &mut spent);
-            }
-            None => {
-                before = self.take_out(id, &mut spent);
-                after = [record::unused(id)].into();
-            }
-        }
-        let removed = before.iter().filter(|record| after.binary_search(record).is_err());
-        let added = after.iter().filter(|record| before.binary_search(record).is_err());
-        let changes = removed.map(|record| self.records.remove(record)).count()
-            + added.map(|record| self.records.insert(record)).count();
-        spent + (changes * SEEK_STEPS) as u64
+        let update = self.update.as_deref().map_or(0, Update::memory);
+        self.records.memory() + self.entries.memory() + self.entry_bytes + vectors + update
     }
 
     /// All that it holds, without the numbers of documents. Two indexes of the same documents have
@@ -177,61 +154,6 @@ impl<R: Records, D: Document> Index<R, D> {
         lines.push(alloc::format!("{:?}", self.counts));
         lines.sort_unstable();
         lines
-    }
-
-    /// Whether a write has left the indexed values as they were, as one of a counter or a TTL does.
-    fn has_values_of(&self, id: Id, document: &D, spent: &mut u64) -> bool {
-        let entry = self.entry(id);
-        !entry.has_failed && have_same_values([&entry.document, document], &self.definition, spent)
-    }
-
-    /// Gives an entry another document with the same values.
-    fn exchange(&mut self, id: Id, document: D) {
-        let old = self.entry(id);
-        let new = old.with_document(document);
-        self.entry_bytes = self.entry_bytes - old.memory() + new.memory();
-        self.entries.replace(id, Some(Arc::new(new)));
-    }
-
-    /// Removes the entry and the vectors with a number. Returns its sorted records, which stay.
-    fn take_out(&mut self, id: Id, spent: &mut u64) -> Vec<Vec<u8>> {
-        if id as usize == self.entries.len() {
-            return Vec::new();
-        }
-        let Some(entry) = self.entries.replace(id, None) else {
-            return [record::unused(id)].into();
-        };
-        self.counts.subtract(&entry);
-        self.entry_bytes -= entry.memory();
-        for (_, vectors) in &mut self.vectors {
-            vectors.remove(id);
-        }
-        let analysis = Analysis::of(&entry.document, &self.definition, spent);
-        record::all_of(id, &entry, analysis.ok(), &self.definition)
-    }
-
-    /// Adds the entry and the vectors of a document. Returns its sorted records.
-    fn put_in(&mut self, id: Id, key: &[u8], document: D, spent: &mut u64) -> Vec<Vec<u8>> {
-        let analysis = Analysis::of(&document, &self.definition, spent).ok();
-        let entry = Entry::new(key, document, analysis.as_ref());
-        for (field, vector) in analysis.iter().flat_map(|it| &it.vectors) {
-            let own = self.vectors.iter_mut().find(|(other, _)| other == field);
-            own.expect("each vector field has its vectors").1.insert(id, vector);
-        }
-        self.counts.add(&entry);
-        self.entry_bytes += entry.memory();
-        let records = record::all_of(id, &entry, analysis, &self.definition);
-        self.entries.replace(id, Some(Arc::new(entry)));
-        records
-    }
-
-    /// The lowest number without an entry.
-    fn unused_id(&self) -> Id {
-        let is_dense = self.counts.documents + self.counts.failures == self.entries.len() as u64;
-        if is_dense {
-            return Id::try_from(self.entries.len()).expect("memory ends before 2^32 documents");
-        }
-        record::id_at_end(self.first_with(&record::UNUSED).expect("each gap has a record"))
     }
 
     fn find(&self, key: &[u8]) -> Option<Id> {

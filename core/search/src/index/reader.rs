@@ -1,11 +1,9 @@
 //! An index at one moment, without the documents that have expired by then.
 
-use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use driftless_json::Steps;
 
-use crate::analysis::{Analysis, TEXT_STEPS};
 use crate::error::{Error, invalid};
 use crate::index::entry::Entry;
 use crate::index::{Document, Id, Index, Records, SEEK_STEPS, VISIT_STEPS, record};
@@ -42,14 +40,14 @@ pub struct Counts {
 
 impl Counts {
     pub(super) fn add<D>(&mut self, entry: &Entry<D>) {
-        self.documents += u64::from(!entry.has_failed);
-        self.failures += u64::from(entry.has_failed);
+        self.documents += u64::from(!entry.has_failed());
+        self.failures += u64::from(entry.has_failed());
         self.words += u64::from(entry.length);
     }
 
     pub(super) fn subtract<D>(&mut self, entry: &Entry<D>) {
-        self.documents -= u64::from(!entry.has_failed);
-        self.failures -= u64::from(entry.has_failed);
+        self.documents -= u64::from(!entry.has_failed());
+        self.failures -= u64::from(entry.has_failed());
         self.words -= u64::from(entry.length);
     }
 }
@@ -61,7 +59,7 @@ pub struct Failure<'a> {
     /// The name of its key.
     pub key: &'a [u8],
     /// Names the field, and what is wrong with its value.
-    pub reason: String,
+    pub reason: &'a str,
 }
 
 /// Answers queries from an index.
@@ -108,7 +106,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     pub fn version_of(&mut self, key: &[u8]) -> Result<Option<u64>, Error> {
         self.spend(SEEK_STEPS)?;
         let entry = self.index.find(key).filter(|id| self.sees(*id)).map(|id| self.index.entry(id));
-        Ok(entry.filter(|entry| !entry.has_failed).map(|entry| entry.document.version()))
+        Ok(entry.filter(|entry| !entry.has_failed()).map(|entry| entry.document.version()))
     }
 
     /// The first `count` keys that queries can find, from a name on.
@@ -123,10 +121,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let index = self.index;
         let Some(&id) = self.first_ids(record::FAILED, b"", 1)?.first() else { return Ok(None) };
         let entry = index.entry(id);
-        // An analysis has its own limits, and no document may keep this from an answer.
-        self.steps.spend(entry.document.bytes() * (index.definition.fields.len() + TEXT_STEPS))?;
-        let why = Analysis::of(&entry.document, &index.definition, &mut 0).err();
-        let reason = why.expect("an analysis can be repeated").to_string();
+        let reason = entry.failure.as_deref().expect("its record says that it has failed");
         Ok(Some(Failure { key: &entry.key, reason }))
     }
 

@@ -18,8 +18,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Display;
 
-use crate::analysis::{Analysis, Occurrence};
-use crate::definition::Definition;
 use crate::field::FieldId;
 use crate::index::entry::Entry;
 use crate::index::{Document, Id};
@@ -42,35 +40,11 @@ pub(crate) fn ordered(number: f64) -> u64 {
     if bits >> 63 == 1 { !bits } else { bits | 1 << 63 }
 }
 
-/// All records of a document, in order.
-pub(super) fn all_of<D: Document>(
-    id: Id,
-    entry: &Entry<D>,
-    analysis: Option<Analysis>,
-    definition: &Definition,
-) -> Vec<Vec<u8>> {
-    assert_eq!(entry.has_failed, analysis.is_none(), "an analysis can be repeated");
-    let Analysis { mut occurrences, numbers, missing, .. } = analysis.unwrap_or_default();
-    let mut heads = Vec::with_capacity(2 + numbers.len() + occurrences.len());
-    heads.push(name(if entry.has_failed { FAILED } else { INDEXED }, &entry.key));
-    heads.extend(entry.document.first_deadline().map(deadline));
-    let searched = numbers.iter().filter(|(field, _)| !definition.field(*field).flags.no_index);
-    heads.extend(searched.map(|(field, value)| number(*field, ordered(*value))));
-    heads.extend(missing.into_iter().map(|field| self::missing(field).to_vec()));
-    let mut records: Vec<Vec<u8>> = heads.into_iter().map(|head| with_id(head, id)).collect();
-
-    occurrences.sort_unstable();
-    let terms =
-        occurrences.chunk_by(|one, other| one.field == other.field && one.term == other.term);
-    records.extend(terms.map(|all| posting(id, all)));
-    records.sort_unstable();
-    records.dedup();
-    records
-}
-
-/// Those of its records that do not depend on its values or its key.
-pub(super) fn deadlines_of<D: Document>(id: Id, entry: &Entry<D>) -> Vec<Vec<u8>> {
-    Vec::from_iter(entry.document.first_deadline().map(|time| with_id(deadline(time), id)))
+/// The records of a document that do not depend on its values.
+pub(super) fn of_entry<D: Document>(id: Id, entry: &Entry<D>) -> Vec<Vec<u8>> {
+    let name = name(if entry.has_failed() { FAILED } else { INDEXED }, &entry.key);
+    let heads = [name].into_iter().chain(entry.document.first_deadline().map(deadline));
+    heads.map(|head| with_id(head, id)).collect()
 }
 
 /// The beginning of the record of a key, among the indexed or the failed ones.
@@ -173,20 +147,31 @@ impl<'a> Posting<'a> {
     }
 }
 
-/// The record of all occurrences of one term, which are in order.
-fn posting(id: Id, occurrences: &[Occurrence]) -> Vec<u8> {
-    let mut record = with_id(term(occurrences[0].field, &occurrences[0].term), id);
-    let mut previous = 0;
-    for occurrence in occurrences {
-        let mut distance = occurrence.position - previous;
-        previous = occurrence.position;
+/// The end of a record, while it grows.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Positions {
+    bytes: Vec<u8>,
+    last: u32,
+}
+
+impl Positions {
+    /// Adds one that is not before the last.
+    pub(super) fn push(&mut self, position: u32) {
+        let mut distance = position - self.last;
+        self.last = position;
         while distance >= 128 {
-            record.push(128 | distance as u8);
+            self.bytes.push(128 | distance as u8);
             distance >>= 7;
         }
-        record.push(distance as u8);
+        self.bytes.push(distance as u8);
     }
-    record
+
+    /// The whole record.
+    pub(super) fn after(&self, head: Vec<u8>, id: Id) -> Vec<u8> {
+        let mut record = with_id(head, id);
+        record.extend_from_slice(&self.bytes);
+        record
+    }
 }
 
 /// A record with the key of its document in place of the number.

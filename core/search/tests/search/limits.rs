@@ -8,7 +8,8 @@ use driftless_search::limits::{
 use driftless_search::{Definition, Error, Moment};
 
 use crate::store::{
-    Index, NOW, Value, empty, failure, hash, index_of, json, search, search_all, words,
+    Index, NOW, RESULT_BYTES, Value, empty, failure, hash, index_of, json, search, search_all,
+    words,
 };
 
 /// Checks that `most` is the last size that works, and that the error names the limit.
@@ -202,8 +203,8 @@ fn a_write_beside_the_indexed_values_does_not_read_their_words() {
         for deadline in [Some(NOW + 1), Some(NOW + 2), None] {
             let later = || Value { version: 7, first_deadline: deadline, ..document("10") };
             let steps = index.update(b"k", Some(later()));
-            // A path passes each byte of both documents. Their words would take 32 steps a byte.
-            assert!(steps < 3 * text.len() as u64, "{definition}: {steps} steps");
+            // Both texts are found and copied. Their words would take over 100 steps a byte.
+            assert!(steps < 6 * text.len() as u64, "{definition}: {steps} steps");
             let fresh = index_of(definition, [("k", later())]);
             assert_eq!(index.describe(), fresh.describe());
             assert_eq!(index.memory(), fresh.memory());
@@ -211,4 +212,74 @@ fn a_write_beside_the_indexed_values_does_not_read_their_words() {
     };
     check("SCHEMA t TEXT SORTABLE", &of_hash);
     check("ON JSON SCHEMA $.t AS t TEXT SORTABLE", &of_json);
+}
+
+/// The most steps between two pauses of an update.
+fn longest_part(index: &mut Index, document: Option<Value>) -> u64 {
+    let mut longest = index.begin_update(b"k", document);
+    while index.is_updating() {
+        longest = longest.max(index.continue_update(0));
+        // It can describe itself at each pause.
+        failure(index);
+    }
+    longest
+}
+
+#[test]
+fn an_update_pauses_between_words_tags_numbers_and_fields() {
+    let words = numbered(5_000, |at| format!("w{at}"));
+    let numbers = numbered(5_000, |at| at.to_string()).replace(' ', ",");
+    let fields = numbered(100, |at| format!("$.f{at} AS f{at} NUMERIC"));
+    for (definition, document) in [
+        ("SCHEMA f TEXT".into(), hash(&[("f", &words)])),
+        ("SCHEMA f TAG".into(), hash(&[("f", words.replace(' ', ","))])),
+        ("ON JSON SCHEMA $.f AS f NUMERIC".into(), json(&format!(r#"{{"f":[{numbers}]}}"#))),
+        (format!("ON JSON SCHEMA {fields}"), json(&format!(r#"{{"other":[{numbers}]}}"#))),
+    ] {
+        let definition: String = definition;
+        let mut whole = empty(&definition);
+        let all = whole.update(b"k", Some(document.clone()));
+        let mut index = empty(&definition);
+        assert!(longest_part(&mut index, Some(document)) < all / 10, "{definition:.40}");
+        assert_eq!(index.describe(), whole.describe());
+        assert!(longest_part(&mut index, None) < all / 10, "{definition:.40}");
+        assert_eq!(index.describe(), empty(&definition).describe());
+    }
+}
+
+#[test]
+fn many_fields_do_not_keep_a_large_document_out() {
+    let fields = numbered(256, |at| format!("$.f{at} AS f{at} NUMERIC"));
+    let document = json(&format!(r#"{{"other":"{}","f255":1}}"#, "x".repeat(1 << 20)));
+    let index = index_of(&format!("ON JSON SCHEMA {fields}"), [("k", document)]);
+    assert_eq!(failure(&index), None);
+}
+
+#[test]
+fn a_costly_path_fails_within_a_turn() {
+    let document = json(&format!("{}1{}", r#"{"a":"#.repeat(120), "}".repeat(120)));
+    let mut index = empty("ON JSON SCHEMA $..*..*..*..*..zz AS a TAG");
+    assert!(index.update(b"k", Some(document)) < 1 << 21);
+    assert_eq!(failure(&index).unwrap(), "field `a`: the path visits the document too many times");
+}
+
+#[test]
+fn the_copies_of_a_value_in_a_hit_are_bounded() {
+    let document = json(&format!(r#"{{"s":"\n{}"}}"#, "x".repeat(RESULT_BYTES / 3)));
+    let index = index_of("ON JSON SCHEMA $.t AS t TAG", [("k", document)]);
+    let copies = |count: usize| {
+        let aliases = numbered(count, |at| format!("$.s AS a{at}"));
+        search(&index, &words(&format!("* RETURN {} {aliases}", 3 * count))).map(|page| page.total)
+    };
+    assert_eq!(copies(2), Ok(1));
+    assert_eq!(copies(600), Err(Error::TooLarge));
+}
+
+#[test]
+fn the_punctuation_of_other_scripts_ends_a_word() {
+    let index =
+        index_of("SCHEMA f TEXT", [("k", hash(&[("f", "你好！horse（pony）cow：ox،dog।")]))]);
+    for word in ["你好", "horse", "pony", "cow", "ox", "dog"] {
+        assert_eq!(search(&index, &words(word)).unwrap().total, 1, "{word}");
+    }
 }

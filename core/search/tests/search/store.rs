@@ -10,6 +10,7 @@ use driftless_search::{
 
 /// The time of all queries.
 pub(crate) const NOW: u64 = 1_000;
+pub(crate) const RESULT_BYTES: usize = 4 << 20;
 
 pub(crate) type Index = driftless_search::Index<List, Value>;
 
@@ -117,7 +118,7 @@ pub(crate) fn index_of<K: AsRef<[u8]>>(
 pub(crate) fn failure(index: &Index) -> Option<String> {
     let steps = &mut Steps::new(u64::MAX);
     let failure = index.reader(Moment::new(NOW, 0), steps).unwrap().first_failure().unwrap();
-    failure.map(|it| it.reason)
+    failure.map(|it| it.reason.into())
 }
 
 #[derive(Debug, PartialEq)]
@@ -169,7 +170,7 @@ pub(crate) fn search_all(
         for index in indexes.iter().filter(|_| request.has_contents) {
             let mut reader = index.reader(moment, steps)?;
             if reader.version_of(hit.key)? == Some(hit.version) {
-                contents.extend(reader.contents(&query, hit.key)?.iter().map(|it| {
+                contents.extend(reader.contents(&query, hit.key, RESULT_BYTES)?.iter().map(|it| {
                     String::from_utf8_lossy(&[it.name, b"=", &it.value].concat()).into_owned()
                 }));
             }

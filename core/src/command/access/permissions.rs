@@ -153,12 +153,17 @@ impl Permissions {
         Ok(())
     }
 
+    /// Whether its rules name a command, or that command with this first argument.
+    pub(super) fn may_run(&self, spec: &Spec, args: &Args<'_>) -> bool {
+        self.has_command(spec) || self.commands.has_first_argument(spec, args)
+    }
+
     /// Whether a command may be run. Its number of arguments has been checked.
     pub(super) fn check(&self, spec: &Spec, args: &Args<'_>) -> Result<(), Denied> {
         if spec.has(flag::NO_AUTH) {
             return Ok(());
         }
-        if !self.has_command(spec) && !self.commands.has_first_argument(spec, args) {
+        if !self.may_run(spec, args) {
             return Err(Denied::Command);
         }
         if let Some(at) = self.denied_channel(spec, args) {

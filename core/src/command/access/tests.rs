@@ -132,6 +132,8 @@ fn keyrange_has_the_rights_of_scan_unless_a_later_rule_names_it() {
 #[test]
 fn an_index_needs_the_rights_on_all_keys_of_its_prefixes() {
     let search = lookup(b"ft.search").expect("it is a command");
+    let mut buffer = ArgsBuffer::default();
+    let mut bytes = Vec::new();
     for (rules, prefixes, reads, writes) in [
         ("~*", "", true, true),
         ("~app:*", "app:", true, true),
@@ -148,11 +150,21 @@ fn an_index_needs_the_rights_on_all_keys_of_its_prefixes() {
         ("~app\\*", "app*", false, false),
         ("~app[*", "app*", false, false),
         ("~doc:* (+get ~app:*)", "app:", false, false),
+        ("~app:* -ft.search +ft.search|books", "app:", true, true),
     ] {
         let user = user(&alloc::format!("+@search {rules}"));
+        let args = &buffer.compose(&mut bytes, &[b"FT.SEARCH", b"books", b"*"]);
         let listed: Vec<&[u8]> = prefixes.split(' ').map(str::as_bytes).collect();
-        assert_eq!(user.may_use_prefixes(search, &listed, false), reads, "{rules} {prefixes}");
-        assert_eq!(user.may_use_prefixes(search, &listed, true), writes, "{rules} {prefixes}");
+        assert_eq!(
+            user.may_use_prefixes(search, args, &listed, false),
+            reads,
+            "{rules} {prefixes}"
+        );
+        assert_eq!(
+            user.may_use_prefixes(search, args, &listed, true),
+            writes,
+            "{rules} {prefixes}"
+        );
         let create = alloc::format!("FT.CREATE i PREFIX {} {prefixes} SCHEMA t TAG", listed.len());
         assert_eq!(may(&user, &create).is_ok(), reads, "{rules} {prefixes}");
     }

@@ -190,10 +190,16 @@ impl User {
 
     /// Whether it may run a command on an index with these prefixes. That reads all their keys, and
     /// may `write` them.
-    pub(crate) fn may_use_prefixes(&self, spec: &Spec, prefixes: &[&[u8]], write: bool) -> bool {
+    pub(crate) fn may_use_prefixes(
+        &self,
+        spec: &Spec,
+        args: &Args<'_>,
+        prefixes: &[&[u8]],
+        write: bool,
+    ) -> bool {
         let mut all = core::iter::once(&self.root).chain(&self.selectors);
         all.any(|permissions| {
-            permissions.has_command(spec)
+            permissions.may_run(spec, args)
                 && prefixes.iter().all(|prefix| permissions.may_all(prefix, write))
         })
     }

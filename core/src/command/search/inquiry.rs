@@ -2,8 +2,8 @@
 //!
 //! With one partition, a search takes one round. With several, it collects statistics if scores
 //! matter, then the best hits of each partition, and then the contents of those on the page. If one
-//! of these has changed meanwhile, it ranks again. The last time, it gets all contents with the
-//! hits.
+//! of these has changed meanwhile, it ranks again, and gets their contents with the hits. If the page
+//! has other keys by then, it ranks a last time, and gets the contents of all hits.
 //!
 //! A user who may not read all keys first asks what the index covers. So no work is done for a
 //! query that is denied, and no error tells of its keys.
@@ -24,7 +24,8 @@ use crate::bytes::Malformed;
 use crate::command::search::finding::{Finding, Report};
 use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
-use crate::command::search::plan::{Plan, Wanted};
+use crate::command::search::plan::{Plan, Shown, Wanted};
+use crate::command::search::slow::{Allowance, Deferred, LATER};
 use crate::command::search::{DROP, FT_SEARCH, INFO, LIST, SEARCH_STEP, define, put_error};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
@@ -38,9 +39,6 @@ use crate::store::INDEXED_KEYSPACE;
 const UNLINK: CommandId = CommandId::named("unlink");
 /// The keys that DD deletes in a round, in all partitions together.
 const DELETED_AT_ONCE: usize = 1_024;
-/// How often a search tries to fetch only the contents of its page. Those of all hits cannot change
-/// after their ranking, but may be far more.
-const MOST_FETCHES: u32 = 2;
 const TOO_MANY_WORDS: &str = "ERR FT.SEARCH has too many arguments";
 
 /// One command on an index.
@@ -54,7 +52,7 @@ pub(crate) struct Inquiry {
     stage: Stage,
     /// That of the definition in the rounds so far.
     fingerprint: Option<u64>,
-    fetches: u32,
+    deferred: Deferred,
 }
 
 /// What the next round asks.
@@ -66,7 +64,7 @@ enum Stage {
     Describe,
     Rank {
         statistics: Option<Statistics>,
-        with_contents: bool,
+        shown: Shown,
     },
     Fetch {
         statistics: Option<Statistics>,
@@ -100,6 +98,10 @@ pub(crate) struct Question {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     Round,
+    /// The round goes on, because some partitions need more steps than they had.
+    Slow,
+    /// The same after a pause, because their engines are all busy with other slow queries.
+    Busy,
     /// It begins again after a pause, because only this percentage of the index is built.
     Building(u8),
     /// The same, because the index was created or dropped during the inquiry.
@@ -135,11 +137,19 @@ impl Inquiry {
                 return Err(reply_of(proto, |it| it.error(TOO_MANY_WORDS)));
             }
             _ => match request_in(args) {
-                Ok(_) => Stage::Rank { statistics: None, with_contents: false },
+                Ok(_) => Stage::Rank { statistics: None, shown: Shown::None },
                 Err(error) => return Err(reply_of(proto, |it| put_error(&error, it))),
             },
         };
-        Ok(Self { id: spec.id, proto, most, partitioning, stage, fingerprint: None, fetches: 0 })
+        Ok(Self {
+            id: spec.id,
+            proto,
+            most,
+            partitioning,
+            stage,
+            fingerprint: None,
+            deferred: Deferred::default(),
+        })
     }
 
     /// Begins with a round that only learns the prefixes of the index.
@@ -177,19 +187,28 @@ impl Inquiry {
 
     pub(crate) fn memory(&self) -> usize {
         let of_key = |key: &Vec<u8>| size_of::<Ranked>() + key.len();
-        match &self.stage {
+        let of_stage = match &self.stage {
+            Stage::Rank { shown: Shown::Keys(keys), .. } => keys.iter().map(of_key).sum(),
             Stage::List | Stage::Identify(_) | Stage::Describe | Stage::Rank { .. } => 0,
             Stage::Fetch { page, .. } => page.iter().map(|hit| of_key(&hit.key)).sum(),
             Stage::Collect(from) => from.values().map(of_key).sum(),
             Stage::Delete(keys) => keys.values().flatten().map(of_key).sum(),
-        }
+        };
+        of_stage + self.deferred.bytes()
     }
 
-    /// The commands of its next round. There is at least one.
-    pub(crate) fn questions(&self, args: &Args<'_>) -> Vec<Question> {
+    /// The commands to send next. There is at least one.
+    pub(crate) fn questions(&self, args: &Args<'_>, quick: Allowance) -> Vec<Question> {
+        let allowance = if self.deferred.has_begun() { Allowance::SLOW } else { quick };
+        self.deferred.unanswered(self.round(args, allowance))
+    }
+
+    fn round(&self, args: &Args<'_>, allowance: Allowance) -> Vec<Question> {
+        let allowance = allowance.encode();
         let step = |partition, plan: &Plan<'_>| {
             let plan = plan.encode();
-            let head = [SEARCH_STEP.name.as_bytes(), &plan, args.get(1).unwrap_or_default()];
+            let index = args.get(1).unwrap_or_default();
+            let head = [SEARCH_STEP.name.as_bytes(), &allowance, &plan, index];
             let query = args.iter().skip(2).filter(|_| self.id == FT_SEARCH);
             Question::new(partition, &SEARCH_STEP, head.into_iter().chain(query))
         };
@@ -200,8 +219,12 @@ impl Inquiry {
             Stage::Identify(_) => vec![step(first, &Plan::Identify)],
             Stage::Describe => each(Plan::Describe),
             Stage::Rank { .. } if self.partitioning.partitions() == 1 => each(Plan::Page),
-            Stage::Rank { statistics, with_contents } => {
-                each(Plan::Rank { statistics: statistics.clone(), with_contents: *with_contents })
+            Stage::Rank { statistics, shown } => {
+                let rank = |id| {
+                    let shown = shown.part(|key| self.home_of(key) == id);
+                    step(id, &Plan::Rank { statistics: statistics.clone(), shown })
+                };
+                self.partitioning.each_partition().map(rank).collect()
             }
             Stage::Fetch { page, .. } => {
                 let homes = self.by_home(page).into_iter();
@@ -221,7 +244,7 @@ impl Inquiry {
         }
     }
 
-    /// Takes the replies to a round. `may_use` tells whether its user has rights on some prefixes.
+    /// Takes the replies to those. `may_use` tells whether its user has rights on some prefixes.
     pub(crate) fn take(
         &mut self,
         mut replies: Vec<&[u8]>,
@@ -236,6 +259,31 @@ impl Inquiry {
         if let Some(error) = replies.iter().copied().find(is_error) {
             return Ok(Next::Failed(error.to_vec()));
         }
+        let was_slow = self.deferred.has_begun();
+        if !was_slow && !replies.contains(&LATER) {
+            return self.end_round(&replies, args, may_use);
+        }
+        self.deferred.add(&replies)?;
+        if self.deferred.bytes() > self.most {
+            return self.reply_with(|reply| {
+                reply.takes(usize::MAX);
+                Ok(())
+            });
+        }
+        if let Some(all) = self.deferred.take_all() {
+            let all: Vec<&[u8]> = all.iter().map(Vec::as_slice).collect();
+            return self.end_round(&all, args, may_use);
+        }
+        let is_busy = was_slow && replies.iter().all(|reply| *reply == LATER);
+        Ok(if is_busy { Next::Busy } else { Next::Slow })
+    }
+
+    fn end_round(
+        &mut self,
+        replies: &[&[u8]],
+        args: &Args<'_>,
+        may_use: impl FnOnce(&[&[u8]]) -> bool,
+    ) -> Result<Next, Malformed> {
         match &self.stage {
             Stage::List => return Ok(Next::Reply(replies.concat())),
             Stage::Delete(keys) => {
@@ -286,12 +334,13 @@ impl Inquiry {
                 Ok(Next::Round)
             }
             Stage::Describe => self.describe(reports),
-            Stage::Rank { statistics, .. } => self.rank(reports, statistics, &request()?),
+            Stage::Rank { statistics, shown } => {
+                self.rank(reports, statistics, &shown, &request()?)
+            }
             Stage::Fetch { statistics, total, page } => {
                 if reports.iter().any(|report| matches!(report.finding, Finding::Changed)) {
-                    self.fetches += 1;
-                    let with_contents = self.fetches >= MOST_FETCHES;
-                    self.stage = Stage::Rank { statistics, with_contents };
+                    let shown = Shown::Keys(page.into_iter().map(|hit| hit.key).collect());
+                    self.stage = Stage::Rank { statistics, shown };
                     return Ok(Next::Round);
                 }
                 self.end_fetch(reports, total, &page, &request()?)
@@ -314,6 +363,7 @@ impl Inquiry {
         &mut self,
         reports: Vec<Report<'_>>,
         statistics: Option<Statistics>,
+        shown: &Shown,
         request: &Request<'_>,
     ) -> Result<Next, Malformed> {
         let mut collected: Option<Statistics> = None;
@@ -324,7 +374,7 @@ impl Inquiry {
                 Finding::Page => return Ok(Next::Reply(parts.encoded().to_vec())),
                 Finding::Statistics(own) => collected.get_or_insert_default().add(&own),
                 Finding::Hits(own) => {
-                    let keys = own.hits.iter().map(|hit| hit.key);
+                    let keys = shown.among(&own);
                     contents.extend(keys.zip(core::iter::from_fn(|| parts.next_encoded())));
                     ranking.add(own);
                 }
@@ -332,14 +382,23 @@ impl Inquiry {
             }
         }
         if collected.is_some() {
-            self.stage = Stage::Rank { statistics: collected, with_contents: false };
+            self.stage = Stage::Rank { statistics: collected, shown: Shown::None };
             return Ok(Next::Round);
         }
         if let Err(error) = ranking.cut_page(request) {
             return Ok(Next::Reply(reply_of(self.proto, |reply| put_error(&error, reply))));
         }
-        if !request.has_contents || ranking.hits.is_empty() || !contents.is_empty() {
+        let has_contents = |hit: &Hit<'_>| contents.contains_key(hit.key);
+        if !request.has_contents || ranking.hits.iter().all(has_contents) {
             return self.reply_with_page(&ranking, request, &contents);
+        }
+        match shown {
+            Shown::None => {}
+            Shown::Keys(_) => {
+                self.stage = Stage::Rank { statistics, shown: Shown::All };
+                return Ok(Next::Round);
+            }
+            Shown::All => return Err(Malformed),
         }
         let ranked = |hit: &Hit<'_>| Ranked {
             key: hit.key.to_vec(),
@@ -396,10 +455,13 @@ impl Inquiry {
     fn by_home<'p>(&self, page: &'p [Ranked]) -> BTreeMap<PartitionId, Vec<Wanted<'p>>> {
         let mut homes: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for Ranked { key, version, .. } in page {
-            let home = self.partitioning.home_of(Key { keyspace: INDEXED_KEYSPACE, name: key });
-            homes.entry(home).or_default().push(Wanted { key, version: *version });
+            homes.entry(self.home_of(key)).or_default().push(Wanted { key, version: *version });
         }
         homes
+    }
+
+    fn home_of(&self, name: &[u8]) -> PartitionId {
+        self.partitioning.home_of(Key { keyspace: INDEXED_KEYSPACE, name })
     }
 
     fn reply_with_page(

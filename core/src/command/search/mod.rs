@@ -3,6 +3,7 @@
 //! * `define`: FT.CREATE and FT.DROPINDEX, as each partition applies them.
 //! * `inquiry`: the rounds in which the engine of a client asks the partitions.
 //! * `step`: what a partition does in a round. `plan` and `finding`: its question and its answer.
+//! * `slow`: the rounds that need more than their allowance of steps.
 //! * `page` and `info`: the replies of FT.SEARCH and FT.INFO.
 
 mod define;
@@ -11,12 +12,14 @@ mod info;
 mod inquiry;
 mod page;
 mod plan;
+mod slow;
 mod step;
 
 use alloc::vec::Vec;
 
 pub(crate) use inquiry::{Inquiry, Next, Question};
-pub(crate) use step::{SEARCH_STEP, index_of_step};
+pub(crate) use slow::{Allowance, LATER};
+pub(crate) use step::{SEARCH_STEP, index_of_step, is_slow_step};
 
 use crate::command::eventual::{Merging, Reason};
 use crate::command::run::{Done, Run, View};

@@ -1,8 +1,9 @@
 //! What the engine of a client wants from a partition in one round.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use driftless_search::Statistics;
+use driftless_search::{Ranking, Statistics};
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32, put_u64};
 
@@ -26,11 +27,20 @@ pub(super) enum Plan<'a> {
     /// The whole reply to a search, because there is no other partition.
     Page,
     /// Its best hits. If those need statistics that the plan lacks, it sends its own instead.
-    Rank { statistics: Option<Statistics>, with_contents: bool },
+    Rank { statistics: Option<Statistics>, shown: Shown },
     /// The contents of hits, unless any of them has changed.
     Fetch(Vec<Wanted<'a>>),
     /// The first indexed keys from a name on.
     Keys { from: &'a [u8], count: u32 },
+}
+
+/// The hits whose contents come with their ranking.
+#[derive(Clone, Debug, Default)]
+pub(super) enum Shown {
+    #[default]
+    None,
+    Keys(BTreeSet<Vec<u8>>),
+    All,
 }
 
 /// A hit as it was ranked.
@@ -49,9 +59,9 @@ impl<'a> Plan<'a> {
             Self::Identify => put_u8(out, IDENTIFY),
             Self::Describe => put_u8(out, DESCRIBE),
             Self::Page => put_u8(out, PAGE),
-            Self::Rank { statistics, with_contents } => {
+            Self::Rank { statistics, shown } => {
                 put_u8(out, RANK);
-                put_u8(out, (*with_contents).into());
+                shown.put(out);
                 if let Some(statistics) = statistics {
                     put_statistics(statistics, out);
                 }
@@ -80,10 +90,10 @@ impl<'a> Plan<'a> {
             DESCRIBE => Self::Describe,
             PAGE => Self::Page,
             RANK => {
-                let with_contents = reader.u8()? != 0;
+                let shown = Shown::take(&mut reader)?;
                 let statistics =
                     (!reader.is_empty()).then(|| take_statistics(reader)).transpose()?;
-                Self::Rank { statistics, with_contents }
+                Self::Rank { statistics, shown }
             }
             FETCH => {
                 let mut hits = Vec::new();
@@ -94,6 +104,47 @@ impl<'a> Plan<'a> {
             }
             KEYS => Self::Keys { count: reader.u32()?, from: reader.rest() },
             _ => return Err(Malformed),
+        })
+    }
+}
+
+impl Shown {
+    /// The keys of those hits, in the order of a ranking.
+    pub(super) fn among<'k>(&self, ranking: &Ranking<'k>) -> impl Iterator<Item = &'k [u8]> {
+        ranking.hits.iter().map(|hit| hit.key).filter(|key| match self {
+            Self::None => false,
+            Self::Keys(keys) => keys.contains(*key),
+            Self::All => true,
+        })
+    }
+
+    /// The same without the keys that a partition does not have.
+    pub(super) fn part(&self, has: impl Fn(&[u8]) -> bool) -> Self {
+        match self {
+            Self::Keys(keys) => Self::Keys(keys.iter().filter(|key| has(key)).cloned().collect()),
+            Self::None | Self::All => self.clone(),
+        }
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::None => put_u32(out, 0),
+            Self::Keys(keys) => {
+                put_u32(out, keys.len() as u32);
+                keys.iter().for_each(|key| put_short(out, key));
+            }
+            Self::All => put_u32(out, u32::MAX),
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(match reader.u32()? {
+            0 => Self::None,
+            u32::MAX => Self::All,
+            count => {
+                let keys = (0..count).map(|_| reader.short().map(<[u8]>::to_vec));
+                Self::Keys(keys.collect::<Result<_, _>>()?)
+            }
         })
     }
 }

@@ -12,22 +12,23 @@ use crate::command::run::{Done, Run, Stop, View};
 use crate::command::search::finding::Finding;
 use crate::command::search::info::{Description, Failure};
 use crate::command::search::page::put_page;
-use crate::command::search::plan::{Plan, Wanted};
-use crate::command::search::{FT_SEARCH, SEARCH_STEPS_AN_ITEM, put_error};
+use crate::command::search::plan::{Plan, Shown, Wanted};
+use crate::command::search::{Allowance, FT_SEARCH, LATER, SEARCH_STEPS_AN_ITEM, put_error};
 use crate::command::spec::Spec;
 use crate::resp::{Args, Reply};
 use crate::store::{Document, IndexState, SearchIndex, Sorted};
 
-/// `search_step plan index [argument of FT.SEARCH ...]`. Its row is not in the table, so only an
-/// engine can send it.
+/// `search_step allowance plan index [argument of FT.SEARCH ...]`. Its row is not in the table, so
+/// only an engine can send it.
 pub(crate) static SEARCH_STEP: Spec = Spec {
     name: "search_step",
-    arity: -3,
+    arity: -4,
     run: Run::Read(step),
     categories: 0,
     ..*FT_SEARCH.spec()
 };
 
+const MALFORMED: &str = "ERR malformed step of a search";
 const NO_MEMORY: &str = "OOM the index does not fit into the memory of a node; \
                          it is built again once there is room";
 /// An engine may run the steps of many partitions in one turn, so each gets this part of it.
@@ -37,17 +38,23 @@ type Reader<'a> = driftless_search::Reader<'a, Sorted, Document>;
 
 /// The name of the index that a command reads, if it is a step.
 pub(crate) fn index_of_step<'a>(spec: &Spec, args: &Args<'a>) -> Option<&'a [u8]> {
-    args.get(2).filter(|_| spec.id == FT_SEARCH)
+    args.get(3).filter(|_| spec.id == FT_SEARCH)
+}
+
+/// Whether a command is a step that may take seconds.
+pub(crate) fn is_slow_step(spec: &Spec, args: &Args<'_>) -> bool {
+    index_of_step(spec, args).is_some() && Allowance::decode(args.at(1)) == Ok(Allowance::SLOW)
 }
 
 fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let plan = Plan::decode(args.at(1)).map_err(|_| "ERR malformed step of a search")?;
+    let allowance = Allowance::decode(args.at(1)).map_err(|_| MALFORMED)?;
+    let plan = Plan::decode(args.at(2)).map_err(|_| MALFORMED)?;
     if matches!(plan, Plan::List) {
         reply.array(view.store.indexes().count());
         view.store.indexes().for_each(|index| reply.bulk(index.name));
         return Ok(());
     }
-    let Some(index) = view.store.index(args.at(2)) else {
+    let Some(index) = view.store.index(args.at(3)) else {
         reply.null();
         return Ok(());
     };
@@ -64,11 +71,15 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
             return Ok(());
         }
     }
+    let whole_turn = (view.reading.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM);
+    let in_turn = if matches!(plan, Plan::Page) { whole_turn } else { whole_turn / PART_OF_TURN };
+    let steps = &mut Steps::new(in_turn.min(allowance.0));
     let start = reply.bytes_len();
-    let Err(error) = carry_out(&plan, index, args, view, reply) else { return Ok(()) };
+    let Err(error) = carry_out(&plan, index, args, view, steps, reply) else { return Ok(()) };
     reply.truncate(start);
     match error {
-        Error::Pause => return Err(Stop::Long),
+        Error::Pause if in_turn < allowance.0 => return Err(Stop::Long),
+        Error::Pause => reply.raw(LATER),
         Error::Overdue => return Err(Stop::Overdue),
         error => put_error(&error, reply),
     }
@@ -80,12 +91,10 @@ fn carry_out(
     index: &SearchIndex,
     args: &Args<'_>,
     view: &View<'_>,
+    steps: &mut Steps,
     reply: &mut Reply<'_>,
 ) -> Result<(), Error> {
     let reading = view.reading;
-    let whole_turn = (reading.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM);
-    let pause = if matches!(plan, Plan::Page) { whole_turn } else { whole_turn / PART_OF_TURN };
-    let steps = &mut Steps::new(pause);
     let moment = Moment::new(reading.log.0, reading.clock.0.saturating_sub(reading.log.0));
     if let Plan::Describe | Plan::Keys { .. } = plan {
         let reader = &mut index.contents.reader(moment, steps)?;
@@ -97,14 +106,12 @@ fn carry_out(
         return Ok(());
     }
 
-    let request = &Request::parse(&args.iter().skip(3).collect::<Vec<_>>())?;
+    let request = &Request::parse(&args.iter().skip(4).collect::<Vec<_>>())?;
     let query = &Query::parse(request, index.contents.definition(), steps)?;
     let reader = index.contents.reader(moment, steps)?;
     let mut search = Search { index, reader, request, query };
     match plan {
-        Plan::Rank { statistics, with_contents } => {
-            search.rank(statistics.as_ref(), *with_contents, reply)
-        }
+        Plan::Rank { statistics, shown } => search.rank(statistics.as_ref(), shown, reply),
         Plan::Fetch(hits) => search.fetch(hits, reply),
         Plan::Page => search.page(reply),
         Plan::List | Plan::Identify | Plan::Describe | Plan::Keys { .. } => {
@@ -146,7 +153,7 @@ impl Search<'_> {
     fn rank(
         &mut self,
         statistics: Option<&Statistics>,
-        with_contents: bool,
+        shown: &Shown,
         reply: &mut Reply<'_>,
     ) -> Result<(), Error> {
         if statistics.is_none() && self.query.needs_statistics() {
@@ -154,8 +161,7 @@ impl Search<'_> {
             return Ok(());
         }
         let ranking = self.reader.rank(self.query, statistics.unwrap_or(&Statistics::default()))?;
-        let shown = ranking.hits.iter().filter(|_| with_contents);
-        let keys: Vec<&[u8]> = shown.map(|hit| hit.key).collect();
+        let keys: Vec<&[u8]> = shown.among(&ranking).collect();
         Finding::Hits(ranking).put(self.index, keys.len(), reply);
         keys.into_iter().try_for_each(|key| self.put_contents(key, reply))
     }
@@ -175,7 +181,13 @@ impl Search<'_> {
         if reply.is_spent() {
             return Ok(());
         }
-        let contents = self.reader.contents(self.query, key)?;
+        let contents = match self.reader.contents(self.query, key, reply.most()) {
+            Err(Error::TooLarge) => {
+                reply.takes(usize::MAX);
+                return Ok(());
+            }
+            other => other?,
+        };
         reply.map(contents.len());
         for content in contents {
             reply.bulk(content.name);

@@ -236,6 +236,8 @@ impl History {
             let Timeline { begins, base, cut: last, avoids_flush, due, .. } = *timeline;
             let Log { source, ref stretch, .. } = self.logs[log];
             let is_certain = timeline.past.is_some_and(|past| past <= stretch.committed);
+            let is_certain =
+                planted!(is_certain, self.goal.flaw, UntilTrustsParts => last < stretch.committed);
             let cut =
                 Cut { partition, source, is_certain, avoids_flush, log, last, due, limit: None };
             (begins? <= self.goal.until && base <= cleared)

@@ -183,6 +183,11 @@ impl Replica {
         if spec.runs_script() {
             return Found::Script;
         }
+        let is_busy = context.read_queue.slow_query.is_running();
+        let is_busy = planted!(is_busy, context.flaw, SlowQueriesPileUp => false);
+        if is_busy && command::is_slow_step(spec, &request.args) {
+            return Found::Answer(command::SEARCH_LATER.to_vec(), <_>::default());
+        }
         let skew =
             if command::shows_moment(spec) { self.noting.skew(&self.base, context) } else { 0 };
         let reply = (proto, context.config.limits.result_bytes);

@@ -97,7 +97,7 @@ impl Store {
         let mut fresh = self.empty_index(Arc::clone(definition));
         self.walk(INDEXED_KEYSPACE, 0, usize::MAX, |name, _| {
             if definition.covers(name) {
-                self.reindex(name, &mut fresh);
+                fresh.update(name, self.document(name, &fresh));
             }
         });
         let kept = index.contents.describe();

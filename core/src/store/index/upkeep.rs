@@ -11,7 +11,7 @@ use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::store::Store;
 use crate::store::index::scan::Progress;
-use crate::store::index::watch::Names;
+use crate::store::index::watch::{Names, Note};
 use crate::store::index::{
     Catalog, Contents, Document, INDEXED_KEYSPACE, INDEXES, IndexState, SearchIndex, Sorted, Watch,
 };
@@ -22,7 +22,7 @@ const NAME_STEPS: u64 = 512;
 /// What one call may do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Upkeep {
-    /// The work for noted keys, in the steps of `driftless_search`. One update is always made.
+    /// The work for noted keys, in the steps of `driftless_search`. Some is always done.
     pub(crate) drain_steps: u64,
     /// The work for scans.
     pub(crate) scan_steps: u64,
@@ -130,10 +130,9 @@ impl Store {
         Contents::new(definition, Sorted::new(self.tables[0].layout.page))
     }
 
-    /// Lets an index read a key as it is now. Returns the steps that this has taken.
-    pub(super) fn reindex(&self, name: &[u8], contents: &mut Contents) -> u64 {
-        let value = self.get(Key { keyspace: INDEXED_KEYSPACE, name });
-        contents.update(name, value.and_then(|value| Document::of(value, contents.definition())))
+    /// The value of a key as it is now, if an index wants its type.
+    pub(super) fn document(&self, name: &[u8], contents: &Contents) -> Option<Document> {
+        Document::of(self.get(Key { keyspace: INDEXED_KEYSPACE, name })?, contents.definition())
     }
 
     #[inline]
@@ -199,7 +198,7 @@ impl Store {
         watch.definitions = followed.map(|index| Arc::clone(index.contents.definition())).collect();
         if let Some(note) = &mut watch.begun {
             // The indexes may have other positions now.
-            note.indexes_done = 0;
+            note.turn_to(0);
         }
         *place = (!all.is_empty() || watch.names.is_some()).then_some(watch);
     }
@@ -213,15 +212,10 @@ impl Store {
             if planted!(IndexKeepsRemovedKeys, upkeep.flaw) && self.get(key).is_none() {
                 continue;
             }
-            // A large key may be in many indexes, so the turn may end between two of them.
             while spent <= upkeep.drain_steps
                 && let Some(index) = all.get_mut(note.indexes_done)
             {
-                note.indexes_done += 1;
-                let is_followed = index.state() != IndexState::OutOfMemory;
-                if is_followed && index.contents.definition().covers(&note.name) {
-                    spent += self.reindex(&note.name, &mut index.contents);
-                }
+                spent += self.follow(&mut note, index, upkeep.drain_steps - spent, upkeep.flaw);
             }
             if note.indexes_done < all.len() {
                 self.watch_mut(INDEXED_KEYSPACE).expect("it has had the note").begun = Some(note);
@@ -230,13 +224,43 @@ impl Store {
         self.indexes.has_backlog = self.search_watch().is_some_and(Watch::has_notes);
     }
 
+    /// Lets the next index of a note read its key, for about `steps`. Returns the steps taken.
+    fn follow(&self, note: &mut Note, index: &mut SearchIndex, steps: u64, flaw: Flaw) -> u64 {
+        let is_followed = index.state() != IndexState::OutOfMemory;
+        let contents = &mut index.contents;
+        if !is_followed || !contents.definition().covers(&note.name) {
+            note.turn_to(note.indexes_done + 1);
+            return 0;
+        }
+        let mut spent = 0;
+        // A scan may have left the update of another key, which has to end first.
+        if !note.has_begun && !contents.is_updating() {
+            spent += contents.begin_update(&note.name, self.document(&note.name, contents));
+            note.has_begun = true;
+        }
+        spent += contents.continue_update(steps);
+        let has_ended = planted!(!contents.is_updating(), flaw, IndexLeavesUpdateOpen => true);
+        if note.has_begun && has_ended {
+            note.turn_to(note.indexes_done + 1);
+        }
+        spent
+    }
+
     fn fill(&self, index: &mut SearchIndex, steps: &mut u64, flaw: Flaw) {
         let SearchIndex { contents, progress, .. } = index;
-        while let Some(name) =
-            progress.next_key(self, INDEXED_KEYSPACE, |it| contents.definition().covers(it), steps)
-        {
-            *steps = steps.saturating_sub(self.reindex(&name, contents));
+        while *steps > 0 && progress.state() == IndexState::Building {
+            if contents.is_updating() {
+                *steps = steps.saturating_sub(contents.continue_update(*steps));
+                continue;
+            }
+            let is_covered = |name: &[u8]| contents.definition().covers(name);
+            let Some(name) = progress.next_key(self, INDEXED_KEYSPACE, is_covered, steps) else {
+                break;
+            };
+            let spent = contents.begin_update(&name, self.document(&name, contents));
+            *steps = steps.saturating_sub(spent);
             if planted!(IndexScanEndsEarly, flaw) {
+                contents.continue_update(u64::MAX);
                 *progress = Progress::Ready;
             }
         }

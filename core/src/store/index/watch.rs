@@ -36,6 +36,16 @@ pub(super) struct Note {
     pub(super) name: Vec<u8>,
     /// The number of first indexes that have done so.
     pub(super) indexes_done: usize,
+    /// Whether the next one has begun.
+    pub(super) has_begun: bool,
+}
+
+impl Note {
+    /// The index at this position is next.
+    pub(super) fn turn_to(&mut self, position: usize) {
+        self.indexes_done = position;
+        self.has_begun = false;
+    }
 }
 
 /// The names of a table in order. They are cheap, so they follow each change at once.
@@ -90,7 +100,7 @@ impl Watch {
         self.begun.take().or_else(|| {
             let name = self.noted.pop_first()?;
             self.noted_bytes -= NOTE_BYTES + name.len();
-            Some(Note { name, indexes_done: 0 })
+            Some(Note { name, indexes_done: 0, has_begun: false })
         })
     }
 

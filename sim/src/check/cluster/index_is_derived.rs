@@ -4,7 +4,8 @@
 //!
 //! [`AsModelled`](crate::check::as_modelled) compares the definitions with those of the model.
 //!
-//! Finds: `IndexKeepsRemovedKeys`, `IndexOutlivesFlush`, `IndexScanEndsEarly`.
+//! Finds: `IndexKeepsRemovedKeys`, `IndexOutlivesFlush`, `IndexScanEndsEarly`,
+//! `IndexLeavesUpdateOpen`.
 
 use driftless_core::store::IndexState;
 use driftless_core::{Engine, Keyspace, PartitionId, ReplicaView};

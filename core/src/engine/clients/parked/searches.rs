@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
-use crate::command::{Inquiry, Merge, Question, SearchNext as Next, each_reply};
+use crate::command::{Inquiry, Merge, Question, SearchAllowance, SearchNext as Next, each_reply};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::{Router, refuses_copies};
@@ -27,7 +27,8 @@ use crate::session::{LOST, PARTIAL, Parked};
 use crate::store::INDEXED_KEYSPACE;
 use crate::time::{Instant, Span};
 
-/// The time before a command asks again for an index that is being built. It doubles.
+/// The time before a command asks again for an index that is being built, or for its turn among slow
+/// queries. It doubles.
 const FIRST_PAUSE: Span = Span::millis(1);
 const LONGEST_PAUSE: Span = Span::millis(64);
 /// The rounds that begin in one turn. Each step here may take a part of a turn.
@@ -71,7 +72,8 @@ impl Searches {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
-        if asked.keyspace != INDEXED_KEYSPACE || context.ring.level() < Level::RELEASE_0_7 {
+        let may_have_index = asked.keyspace == INDEXED_KEYSPACE && asked.agreed.eventual.is_none();
+        if !may_have_index || context.ring.level() < Level::RELEASE_0_7 {
             return context.reply_bytes(ticket, &Inquiry::without_index(spec.id, args, proto));
         }
         if refuses_copies(asked, context.partitioning.partitions() as usize, context) {
@@ -144,6 +146,15 @@ impl Searches {
         let ticket = search.command.ticket;
         let reply = match search.take(replies, users, context) {
             Next::Round => None,
+            Next::Slow => {
+                // A query that has its turn goes before those that wait for theirs.
+                search.pause = FIRST_PAUSE;
+                None
+            }
+            Next::Busy => {
+                search.rest(context.now.mono);
+                None
+            }
             Next::Building(percent) => search.pause(context, |reply| {
                 reply.error_format(format_args!(
                     "TRYAGAIN The index is being built: {percent}% done"
@@ -191,7 +202,8 @@ impl Search {
         self.has_deleted |= self.inquiry.is_deleting();
         let StoredCommand { ticket, keyspace, proto, .. } = self.command;
         let mut buffer = ArgsBuffer::default();
-        let questions = self.inquiry.questions(&self.command.args(&mut buffer));
+        let quick = SearchAllowance::quick(&context.config.limits, context.partitioning);
+        let questions = self.inquiry.questions(&self.command.args(&mut buffer), quick);
         let gather =
             context.sessions.split(ticket, Merge::Concat, proto, questions.len(), Vec::new());
         gather.expect("its client is connected").keep_apart(context.config.limits.result_bytes);
@@ -235,10 +247,14 @@ impl Search {
             give_up(&mut Reply::new(&mut error, self.command.proto));
             return Some(self.failure(error));
         }
-        self.not_before = now.plus(self.pause);
-        self.pause = Span(2 * self.pause.0).min(LONGEST_PAUSE);
+        self.rest(now);
         self.restart(context);
         None
+    }
+
+    fn rest(&mut self, now: Instant) {
+        self.not_before = now.plus(self.pause);
+        self.pause = Span(2 * self.pause.0).min(LONGEST_PAUSE);
     }
 
     fn deny(&self, refusals: &mut Refusals, context: &Context<'_>) -> Vec<u8> {
@@ -292,5 +308,6 @@ fn may_use(
 ) -> bool {
     let client = context.sessions.client(asked.ticket.client).expect("its command is open");
     let account = client.connection.account.as_ref().unwrap_or(users.accounts.default_account());
-    client.connection.is_of_node || account.user.may_use_prefixes(asked.spec, prefixes, writes)
+    client.connection.is_of_node
+        || account.user.may_use_prefixes(asked.spec, &asked.args, prefixes, writes)
 }
