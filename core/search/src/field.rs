@@ -11,6 +11,9 @@ use crate::words::{Words, keyword};
 /// The position of a field in its schema.
 pub(crate) type FieldId = u8;
 
+/// The types of fields in Redis.
+const TYPES: [&str; 6] = ["TEXT", "TAG", "NUMERIC", "VECTOR", "GEO", "GEOSHAPE"];
+
 /// Where a value comes from, and how it is indexed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -125,6 +128,9 @@ impl Field {
     /// Returns false if the next argument is no option of this field.
     fn take_option(&mut self, words: &mut Words<'_, '_>) -> Result<bool, Error> {
         let Some(option) = words.peek_keyword() else { return Ok(false) };
+        if must_be_identifier(*words) {
+            return Ok(false);
+        }
         let Self { kind, flags, .. } = self;
         let flag = match (option.as_str(), kind) {
             ("WEIGHT", Kind::Text { weight }) => {
@@ -156,6 +162,25 @@ impl Field {
         words.next();
         Ok(true)
     }
+}
+
+/// Whether the next argument has to begin a field, even if it is the name of an option.
+///
+/// A type or `AS` behind it does not prove that: `SORTABLE text TEXT` is an option and the field
+/// `text`. So it begins a field only if such words behind it make no fields of their own.
+fn must_be_identifier(mut words: Words<'_, '_>) -> bool {
+    let is_type = |word: &str| TYPES.contains(&word);
+    words.next();
+    while words.peek_keyword().is_some_and(|word| word == "AS" || is_type(&word)) {
+        words.next();
+        if words.take("AS") {
+            words.next();
+        }
+        if !words.next().is_some_and(|word| is_type(&keyword(word))) {
+            return true;
+        }
+    }
+    false
 }
 
 pub(crate) fn parse_path(text: &[u8]) -> Result<Path, Error> {

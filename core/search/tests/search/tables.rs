@@ -288,6 +288,14 @@ fn definitions() {
         SCHEMA a TAG SEPARATOR | CASESENSITIVE SORTABLE -> a TAG '|' CASESENSITIVE SORTABLE UNF
         ON JSON SCHEMA $.a TAG $.b AS b NUMERIC SORTABLE -> $.a TAG ''; b NUMERIC SORTABLE UNF
         SCHEMA v VECTOR HNSW 8 DIM 1 M 4 TYPE int8 DISTANCE_METRIC ip -> v VECTOR INT8 IP
+        SCHEMA a TEXT weight NUMERIC phonetic TAG -> a TEXT 1; weight NUMERIC; phonetic TAG ','
+        SCHEMA a TAG separator AS s NUMERIC -> a TAG ','; s NUMERIC
+        SCHEMA a TEXT nostem AS text NUMERIC -> a TEXT 1; text NUMERIC
+        SCHEMA a TEXT noindex NUMERIC NOINDEX -> a TEXT 1; noindex NUMERIC NOINDEX
+        SCHEMA a TEXT sortable NUMERIC text TEXT -> a TEXT 1; sortable NUMERIC; text TEXT 1
+        SCHEMA a TEXT NOSTEM text TEXT tag AS t NUMERIC -> a TEXT 1 NOSTEM; text TEXT 1; t NUMERIC
+        SCHEMA a TEXT NOSTEM as AS as NUMERIC -> a TEXT 1 NOSTEM; as NUMERIC
+        SCHEMA a TEXT weight GEO -> The field type GEO is not supported
         ON HASH -> No schema found
         SCHEMA -> Fields arguments are missing
         ON LIST SCHEMA a TAG -> Invalid rule type: LIST

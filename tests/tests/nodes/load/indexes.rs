@@ -127,6 +127,7 @@ fn an_aof_leaves_the_indexes_of_its_end() {
         "FT._DROPINDEXIFX dropped",
         "HSET book:1 shelf top",
         "EXEC",
+        "FT._ALTERIFNX books SCHEMA ADD weight NUMERIC",
         "FT._ALTERIFNX books SCHEMA ADD shelf TAG",
         "SELECT 1",
         "FLUSHDB",
