@@ -122,6 +122,15 @@ impl Path {
         self.segments.is_empty()
     }
 
+    /// Whether it has a wildcard, a descent, a slice or a union. A filter does not count, because
+    /// it often picks one value.
+    pub fn asks_for_several(&self) -> bool {
+        self.segments.iter().any(|segment| match segment.selector {
+            Selector::Filter(_) => segment.descends,
+            _ => !segment.is_single(),
+        })
+    }
+
     /// Where a new value would go.
     pub fn place(&self) -> Place<'_> {
         let Some((last, before)) = self.segments.split_last() else { return Place::Root };

@@ -106,15 +106,14 @@ impl Field {
             }
             _ => return Err(invalid!("Invalid field type for field `{}`", quoted(name))),
         };
-        let selects_many =
-            identifier.contains(&b'*') || identifier.windows(2).any(|it| it == b"..");
-        if is_on_json && selects_many && matches!(kind, Kind::Vector(_)) {
+        let path = is_on_json.then(|| parse_path(identifier)).transpose()?;
+        if matches!(kind, Kind::Vector(_)) && path.as_ref().is_some_and(Path::asks_for_several) {
             return Err(unsupported("A path with several vectors"));
         }
         let mut field = Self {
             identifier: identifier.to_vec(),
             name: name.to_vec(),
-            path: is_on_json.then(|| parse_path(identifier)).transpose()?,
+            path,
             kind,
             flags: Flags::default(),
         };

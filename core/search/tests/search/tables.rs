@@ -331,20 +331,20 @@ fn a_definition_has_prefixes_and_stop_words() {
 }
 
 const ON_JSON: &str = "ON JSON SCHEMA $.t AS t TAG $.w AS w TEXT $..n AS n NUMERIC \
-    $['v','u'] AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
+    $[?(@.e)].e AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
 
 #[test]
 fn a_value_that_does_not_fit_keeps_its_document_out() {
     check(
-        r#"{"t":[true,null,"a"],"w":null,"n":[],"v":[1,2.5]} ->
+        r#"{"t":[true,null,"a"],"w":null,"n":[],"v":{"e":[1,2.5]}} ->
         {"t":1} -> field `t`: `1` is not a string
         {"w":true} -> field `w`: `true` is not a string
         {"w":[["a"]]} -> field `w`: `["a"]` is not a string
         {"a":{"n":"3"}} -> field `n`: `"3"` is not a number
-        {"v":[1]} -> field `v`: the vector does not have 2 elements
-        {"v":[1,null,2]} -> field `v`: `null` is not a number
-        {"v":[1],"u":[2]} -> field `v`: the path matches several values
-        {"v":[1,1e39]} -> field `v`: the vector has an element that is infinite or not a number"#,
+        {"v":{"e":[1]}} -> field `v`: the vector does not have 2 elements
+        {"v":{"e":[1,null,2]}} -> field `v`: `null` is not a number
+        {"v":{"e":[1]},"u":{"e":[2]}} -> field `v`: the path matches several values
+        {"v":{"e":[1,1e39]}} -> field `v`: the vector has an element that is infinite or not a number"#,
         |input| failure(&index_of(ON_JSON, [("k", json(input))])).unwrap_or_default(),
     );
 }
@@ -408,4 +408,21 @@ fn escapes_and_quotes_find_no_other_namespace() {
         @f:* -> escaped one tick two"#,
         |input| hits(&index, "NOCONTENT DIALECT 2", input),
     );
+}
+
+#[test]
+fn the_path_of_a_vector_asks_for_one_value() {
+    let refusal = |path: &str| {
+        let line =
+            format!("ON JSON SCHEMA {path} VECTOR FLAT 6 TYPE INT8 DIM 1 DISTANCE_METRIC L2");
+        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        Definition::parse(&words).err().map(|error| error.to_string())
+    };
+    for path in ["$.v", "$.v[-1]", "$['a*..b']", "$.v[?(@.id==1)].e"] {
+        assert_eq!(refusal(path), None, "{path}");
+    }
+    for path in ["$.v[*]", "$..v", "$.v[0:2]", "$.v[0,1].e", "$['a','b']", "$..[?(@.id)]"] {
+        let expected = "A path with several vectors is not supported";
+        assert_eq!(refusal(path).as_deref(), Some(expected), "{path}");
+    }
 }
