@@ -181,6 +181,9 @@ pub(crate) struct ExtraFacts<'a> {
     /// The memory of the node, if its driver reports it.
     pub(crate) memory: Option<&'a Report>,
     pub(crate) is_defragmenting: bool,
+    /// Whether the feature level allows JSON and search. A library that finds them in MODULE LIST
+    /// does not fall back to other commands.
+    pub(crate) has_modules: bool,
     pub(crate) role: Role,
     /// The slots without a leader, for CLUSTER INFO.
     pub(crate) failed_slots: u64,

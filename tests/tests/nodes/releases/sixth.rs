@@ -6,9 +6,11 @@ use std::fs;
 use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::ring::{self, Layout};
+use redis::{Value, cmd};
 
 use crate::releases::contents::{check, check_undo, check_with, exported, loaded};
 use crate::releases::{KEYS, Unpacked, keys, sample};
+use crate::restore::client;
 
 const ONE_NODE: &str = include_str!("../../../releases/0.6.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.6.0/three-nodes.txt");
@@ -30,6 +32,17 @@ fn one_node_finishes_its_upgrade_and_keeps_its_flush() {
 fn a_flush_is_undone_before_the_upgrade_is_finished() {
     let unpacked = Unpacked::new("0.6.0/one-node", &["one"]);
     check_undo(&Cluster::start_on(Some(&unpacked.0), 1, &[]), WRITTEN_BY, ONE_NODE);
+}
+
+#[test]
+fn modules_are_listed_only_after_the_upgrade() {
+    let unpacked = Unpacked::new("0.6.0/one-node", &["one"]);
+    let cluster = Cluster::start_on(Some(&unpacked.0), 1, &[]);
+    let mut client = client(&cluster, 0);
+    let mut count = || cmd("MODULE").arg("LIST").query::<Vec<Value>>(&mut client).unwrap().len();
+    assert_eq!(count(), 0);
+    ring::change(&cluster, &["upgrade"]);
+    until("both modules are listed", || (count() == 2).then_some(()));
 }
 
 #[test]

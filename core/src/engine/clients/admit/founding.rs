@@ -50,7 +50,7 @@ impl Founding {
 }
 
 /// Whether this node is a founder that has never heard of a founded ring.
-pub(super) fn awaits_founding(context: &Context<'_>) -> bool {
+pub(in crate::engine::clients) fn awaits_founding(context: &Context<'_>) -> bool {
     !is_founded(context.ring) && !context.ring.is_for_newcomer()
 }
 

@@ -5,7 +5,7 @@
 
 pub(super) mod copies;
 pub(super) mod eventual;
-mod founding;
+pub(super) mod founding;
 mod full;
 mod large;
 pub(super) mod migration;

@@ -8,9 +8,10 @@ use crate::command::connection::{self, Connection, Effect, ExtraFacts, KillFilte
 use crate::command::{self, Merge, MergeRule, Spec};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
+use crate::engine::clients::admit::founding::awaits_founding;
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::parked::login::Looked;
-use crate::engine::clients::server::cluster_wide::{self, covers_all_nodes};
+use crate::engine::clients::server::cluster_wide::{self, covers_all_nodes, is_upgraded};
 use crate::engine::clients::server::slowlog::{KEEPER, needs_keeper};
 use crate::engine::clients::topology::Topology;
 use crate::engine::clients::{Asked, Clients};
@@ -252,6 +253,10 @@ impl Clients {
         if spec.name.starts_with("sentinel|") {
             facts.sentinel = Some(topology.sentinel(connection));
             extra.sentinel_ports = &self.router.sentinel_ports;
+        }
+        if spec.name == "module|list" {
+            // A new cluster has no level yet, but a library that starts with it asks only once.
+            extra.has_modules = is_upgraded(context) || awaits_founding(context);
         }
         if matches!(spec.name, "hello" | "info" | "role") {
             extra.role = topology.role(connection.in_cluster_mode);
