@@ -82,12 +82,18 @@ fn export(Export { directories, output, until }: &Export) -> Result<bool, Failur
             writer.ring_setting(&name, &value).map_err(failed)?;
         }
     }
-    // Each consensus partition has the functions, settings and indexes. The first adds the users.
-    let keeper = sources.choices().iter().find(|it| !it.sources.is_empty()).map(|it| it.partition);
+    let readable = || sources.choices().iter().filter(|it| !it.sources.is_empty());
+    let first = readable().next().map(|it| it.partition);
+    // A partition that lacks writes may also lack a function, a setting or an index.
+    let mut consensus = readable().filter(|it| !sources.ring().is_eventual(it.partition));
+    let complete = consensus.find(|it| it.verdict == Verdict::Complete).map(|it| it.partition);
     let gaps = each_store(&sources, |partition, store, now| {
         writer.put_keys(store, now, store.skew()).map_err(failed)?;
-        if keeper == Some(partition) {
-            writer.put_shared(store).map_err(failed)?;
+        if first == Some(partition) {
+            writer.put_users(store).map_err(failed)?;
+        }
+        if complete.or(first) == Some(partition) {
+            writer.put_common(store).map_err(failed)?;
         }
         Ok(())
     })?;

@@ -19,8 +19,24 @@ impl Writer {
 
     /// Adds the users, functions, scripts, settings and indexes. The first partition has them all.
     pub fn put_shared(&mut self, store: &Store) -> io::Result<()> {
+        self.put_users(store)?;
+        self.put_common(store)
+    }
+
+    /// Adds the users. Only the first partition has them.
+    #[doc(hidden)]
+    pub fn put_users(&mut self, store: &Store) -> io::Result<()> {
         each_shared(store, |shared| match shared {
             Shared::User(name, rules) => self.user(name, rules),
+            Shared::Library(_) | Shared::Script(_) | Shared::Setting(..) => Ok(()),
+        })
+    }
+
+    /// Adds the functions, scripts, settings and indexes. Each consensus partition has them.
+    #[doc(hidden)]
+    pub fn put_common(&mut self, store: &Store) -> io::Result<()> {
+        each_shared(store, |shared| match shared {
+            Shared::User(..) => Ok(()),
             Shared::Library(code) => self.library(code),
             Shared::Script(text) => self.script(text),
             Shared::Setting(name, value) => self.setting(name, value),

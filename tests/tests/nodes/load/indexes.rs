@@ -95,6 +95,35 @@ fn an_export_and_a_scan_save_the_indexes() {
 }
 
 #[test]
+fn an_export_takes_what_all_partitions_hold_from_an_intact_one() {
+    let mut source = Node(Cluster::start_steady(1, &["--partitions=4", "--engines=2"]));
+    let target = Node::start();
+    source.ask("acl setuser ann on nopass +ping");
+    let library = "#!lua name=cut_here\nredis.register_function('one', function() return 1 end)";
+    assert!(source.cli(&["function", "load", library]).1);
+    source.ask("config set notify-keyspace-events KA");
+    let script = source.ask("script load return(2)");
+    assert_eq!(source.ask(CREATE), "OK");
+    source.0.stop(0);
+    // This engine has the first partition.
+    let path = source.0.data_dir(0).join("engine-1/segment-1.log");
+    let log = fs::read(&path).expect("it is there");
+    let cut = log.windows(8).position(|it| it == b"cut_here").expect("it has the library");
+    fs::write(&path, &log[..cut]).expect("it can be written");
+
+    let backup = target.write("backup.resp", b"");
+    let mut export = Command::new(binary());
+    export.arg("export").arg(source.0.data_dir(0)).arg("--output").arg(&backup);
+    let said = String::from_utf8(export.output().expect("it runs").stderr).expect("it is text");
+    assert!(said.contains("partition 1 "), "{said}");
+    target.load(&backup, true, "Users: 1.");
+    assert_eq!(target.ask("ft._list"), "books");
+    assert_eq!(target.ask("fcall one 0"), "1");
+    assert_eq!(target.ask(&format!("evalsha {script} 0")), "2");
+    assert!(target.ask("config get notify-keyspace-events").ends_with("AK"));
+}
+
+#[test]
 fn an_rdb_file_of_redis_gives_the_indexes_that_are_certain_and_names_the_others() {
     let node = Node::start();
     let three = changed_sample(|one| {
