@@ -13,8 +13,8 @@ pub use change::Change;
 /// The arguments of a command.
 type Words = Vec<Vec<u8>>;
 
-/// The bytes of a name that a message shows.
-const SHOWN_BYTES: usize = 100;
+/// The characters of a name that a message shows.
+const SHOWN_CHARACTERS: usize = 100;
 
 /// One search index.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Index {
 
     /// What messages call it.
     pub fn title(&self) -> String {
-        format!("the index \"{}\"", self.name[..self.name.len().min(SHOWN_BYTES)].escape_ascii())
+        format!("the index \"{}\"", shown(&self.name))
     }
 
     /// The sentence that names it, if it is left out.
@@ -85,6 +85,16 @@ impl Index {
         }
         Self::checked(&self.name, Ok([words, fields].concat()))
     }
+}
+
+/// A name as messages show it between quotes. Dots mark the cut of a long one.
+pub fn shown(name: &[u8]) -> String {
+    let mut characters = name.utf8_chunks().flat_map(|chunk| {
+        let valid = chunk.valid().chars().map(|it| it.escape_debug().to_string());
+        valid.chain(chunk.invalid().iter().map(|it| it.escape_ascii().to_string()))
+    });
+    let start: String = characters.by_ref().take(SHOWN_CHARACTERS).collect();
+    if characters.next().is_some() { start + "..." } else { start }
 }
 
 /// What decides the replies to queries. Lists whose order makes no difference are sorted.
@@ -180,6 +190,14 @@ pub(crate) mod tests {
         ] {
             assert_eq!(index(one).is_like(&index(other)), is_like, "{one} and {other}");
         }
+    }
+
+    #[test]
+    fn a_shown_name_keeps_its_letters_and_marks_its_cut() {
+        assert_eq!(shown("café\n\"".as_bytes()), r#"café\n\""#);
+        assert_eq!(shown(b"a\xffb"), r"a\xffb");
+        assert_eq!(shown("é".repeat(100).as_bytes()), "é".repeat(100));
+        assert_eq!(shown("é".repeat(101).as_bytes()), "é".repeat(100) + "...");
     }
 
     #[test]

@@ -172,9 +172,14 @@ fn show_eventual(eventual: &EventualOverview, nodes: &[NodeOverview]) {
 
 const INDEX_HEADINGS: [&str; 6] = ["index", "state", "built", "documents", "failures", "memory"];
 
+/// The characters of a name that the table shows, because the longest name widens every row.
+const INDEX_NAME_WIDTH: usize = 48;
+
 fn index_row(index: &IndexFacts) -> [String; 6] {
+    let name = &index.name;
+    let cut = name.char_indices().nth(INDEX_NAME_WIDTH);
     [
-        index.name.clone(),
+        cut.map_or_else(|| name.clone(), |(at, _)| format!("{}...", &name[..at])),
         index.state.clone(),
         format!("{}%", index.percent),
         index.documents.to_string(),

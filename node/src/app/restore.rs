@@ -346,7 +346,11 @@ impl Restore {
 }
 
 fn confirms(keys: u64, indexes: usize) -> io::Result<bool> {
-    let more = if indexes == 0 { String::new() } else { format!(" and {indexes} indexes") };
+    let more = match indexes {
+        0 => String::new(),
+        1 => " and 1 index".to_owned(),
+        _ => format!(" and {indexes} indexes"),
+    };
     eprint!("Restore {keys} keys{more}? [y/N] ");
     let answer = io::stdin().lock().lines().next().transpose()?.unwrap_or_default();
     Ok(["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes)))

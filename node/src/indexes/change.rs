@@ -3,7 +3,7 @@
 //! Besides the commands of clients, there are internal forms that can be repeated, such as
 //! `FT._CREATEIFNX`. In a cluster, each name may begin with an underscore.
 
-use super::{Index, SHOWN_BYTES, Words, owned};
+use super::{Index, Words, owned, shown};
 
 /// What such a command does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Change {
         let keeps_keys = has("KEEPDOCS") || has("_FORCEKEEPDOCS");
         let removal = |deletes_keys| Self::Drop { name: name.to_vec(), deletes_keys };
         let left_out = |feature: &str| {
-            let name = name[..name.len().min(SHOWN_BYTES)].escape_ascii();
+            let name = shown(name);
             let verb = verb.escape_ascii();
             Self::LeftOut(format!("leaves out FT.{verb} \"{name}\": {feature} are not supported"))
         };

@@ -5,12 +5,13 @@ use std::io::Write as _;
 use std::process::Command;
 
 use driftless_core::rdb::checksum;
-use driftless_tests::cluster::{Cluster, binary};
+use driftless_tests::cluster::{Cluster, binary, until};
 
 use super::follow::{Primary, Tool, wait_for};
 use super::hosted::Hosted;
 use super::json::snapshot;
 use super::{Node, arrays, file};
+use crate::restore::{expect, run};
 
 /// Search 2.10.5 has written its index `parts`.
 const SAMPLE: &str = "redis-8.8-search.rdb";
@@ -239,4 +240,12 @@ fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
     compare("the index \"places\": the target lacks it (The field type GEO is not supported)");
     source.filter().replies[0].1 = b"*1\r\n+books\r\n".into();
     Tool::start(&node, &["compare", &source.address]).ends(true, "Both sides are equal");
+}
+
+#[test]
+fn status_cuts_the_long_name_of_an_index() {
+    let node = Node::start();
+    node.ask(&format!("ft.create {} schema t tag", "é".repeat(512)));
+    let row = format!("{}...  ", "é".repeat(48));
+    until("status shows it", || run(&node.0, &["status"], "").1.contains(&row).then_some(()));
 }

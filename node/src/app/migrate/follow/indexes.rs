@@ -6,10 +6,9 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use driftless::indexes::{Change, Index};
+use driftless::indexes::{Change, Index, shown};
 
 use super::target::Target;
-use super::write::shown;
 use crate::app::indexes::{self, Listing, named};
 use crate::app::migrate::is_transient;
 use crate::app::migrate::shard::Shard;
