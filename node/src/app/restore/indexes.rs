@@ -8,7 +8,9 @@ use driftless_core::command::contents::each_index;
 use driftless_core::store::Store;
 
 use super::target::Target;
-use crate::app::indexes::{self, named};
+use crate::app::indexes::{self, Listing, named};
+
+const RIGHTS: &str = "that needs the rights +ft._list +ft.info";
 
 #[derive(Debug, Default)]
 pub(super) struct OldIndexes(Vec<Index>);
@@ -32,10 +34,20 @@ impl OldIndexes {
         if self.0.is_empty() {
             return Ok(());
         }
-        let present = target.persist(0, indexes::list)?.into_known();
+        let listing = target.persist(0, indexes::list)?;
+        if let Listing::Forbidden(why) = &listing {
+            eprintln!("Warning: the search indexes are not restored: {RIGHTS} ({why})");
+            self.0.clear();
+        }
+        let present = listing.into_known();
         self.0.retain(|index| {
             let (fate, is_wanted) = match named(&present, &index.name) {
                 None => ("is to be created", true),
+                Some(Index { definition: Err(why), .. }) => {
+                    let title = index.title();
+                    eprintln!("Warning: {title} exists, and is not compared: {RIGHTS} ({why})");
+                    return false;
+                }
                 Some(found) if found.is_like(index) => ("is skipped: it exists", false),
                 Some(_) if replaces => ("is to be overwritten", true),
                 Some(_) => ("is skipped: it exists with another definition", false),

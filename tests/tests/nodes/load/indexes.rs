@@ -249,3 +249,30 @@ fn status_cuts_the_long_name_of_an_index() {
     let row = format!("{}...  ", "é".repeat(48));
     until("status shows it", || run(&node.0, &["status"], "").1.contains(&row).then_some(()));
 }
+
+/// A node whose index `books` was flushed.
+fn flushed_node(with_keys: bool) -> Node {
+    let node = Node(Cluster::start_steady(1, &["--retention-s=1h"]));
+    assert_eq!(node.ask(CREATE), "OK");
+    if with_keys {
+        node.ask("hset book:1 shelf top");
+    }
+    node.ask("flushall");
+    node
+}
+
+#[test]
+fn a_restore_skips_the_indexes_that_its_user_may_not_read() {
+    let node = flushed_node(true);
+    let rights = "+acl +backup +info +time +dbsize +select +exists +multi +exec +@write ~*";
+    node.ask(&format!("acl setuser ann on >secret {rights}"));
+    let words = ["restore", "--last-flush", "--replace", "--user=ann", "-a", "secret"];
+    let restore = || run(&node.0, &words, "y\n");
+    expect(restore(), 0, &["1 of 1 keys", "are not restored: that needs the rights +ft._list"]);
+    node.ask("acl setuser ann +ft._list");
+    expect(restore(), 0, &["and 1 index?", "the index \"books\" is restored"]);
+    expect(restore(), 0, &["exists, and is not compared: that needs the rights"]);
+    node.ask("acl setuser ann +ft.info");
+    expect(restore(), 0, &["the index \"books\" is skipped: it exists\n"]);
+    assert_eq!(node.ask(QUERY), FOUND);
+}
