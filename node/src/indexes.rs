@@ -51,6 +51,15 @@ impl Index {
         Some([b"FT.CREATE".as_slice(), &self.name].into_iter().chain(rest).collect())
     }
 
+    /// The same as a line for `driftless cli`.
+    pub fn command_line(&self) -> Option<String> {
+        let typed = |word: &[u8]| match word.escape_ascii().to_string() {
+            text if text.is_empty() || text.contains([' ', '\\']) => format!("\"{text}\""),
+            text => text,
+        };
+        Some(self.command()?.into_iter().map(typed).collect::<Vec<_>>().join(" "))
+    }
+
     /// What messages call it.
     pub fn title(&self) -> String {
         format!("the index \"{}\"", shown(&self.name))
@@ -198,6 +207,14 @@ pub(crate) mod tests {
         assert_eq!(shown(b"a\xffb"), r"a\xffb");
         assert_eq!(shown("é".repeat(100).as_bytes()), "é".repeat(100));
         assert_eq!(shown("é".repeat(101).as_bytes()), "é".repeat(100) + "...");
+    }
+
+    #[test]
+    fn a_command_line_is_split_into_the_same_words() {
+        let arguments = ["é", "PREFIX", "2", "", "a b", "SCHEMA", "$['t']", "AS", "\"\\", "TAG"];
+        let index = Index::of_arguments(&arguments).unwrap();
+        let words = crate::backup::split(index.command_line().unwrap().as_bytes()).unwrap();
+        assert_eq!(words, index.command().unwrap());
     }
 
     #[test]

@@ -73,16 +73,22 @@ pub(super) fn describe(connection: &mut Connection, name: &[u8]) -> io::Result<O
 
 /// Succeeds also if the server has the same index. An index that is left out needs nothing.
 pub(super) fn create(connection: &mut Connection, index: &Index) -> io::Result<()> {
-    let Some(command) = index.command() else { return Ok(()) };
-    let Answer::Error(text) = call(connection, &command)? else { return Ok(()) };
-    if !text.contains("already exists") {
-        return Err(io::Error::other(text));
-    }
-    match describe(connection, &index.name)? {
-        Some(found) if found.is_like(index) => Ok(()),
-        Some(Index { definition: Err(why), .. }) => Err(io::Error::other(format!("{text}: {why}"))),
-        _ => Err(io::Error::other(DIFFERS)),
-    }
+    offer(connection, index)?.map_or(Ok(()), |_| Err(io::Error::other(DIFFERS)))
+}
+
+/// Like [`create`], but another index of that name gives way.
+///
+/// A full server drops an index, but creates none. So the former index is dropped only after
+/// FT.CREATE has failed for no other reason than its name.
+pub(super) fn replace(connection: &mut Connection, index: &Index) -> io::Result<()> {
+    let Some(former) = offer(connection, index)? else { return Ok(()) };
+    // This comes first, because the command may be interrupted between the next two steps.
+    let line = former.command_line().unwrap_or_default();
+    say!("Note: replaces {}, whose definition is: {line}", former.title());
+    remove(connection, &index.name, false)?;
+    create(connection, index).map_err(|error| {
+        io::Error::new(error.kind(), format!("{error}; the former index is dropped"))
+    })
 }
 
 /// Returns whether the index was there.
@@ -96,6 +102,20 @@ pub(super) fn remove(
         Answer::Error(text) if is_unknown(&text) => Ok(false),
         Answer::Error(text) => Err(io::Error::other(text)),
         _ => Ok(true),
+    }
+}
+
+/// Sends FT.CREATE. Returns the index that has the name already, if its definition differs.
+fn offer(connection: &mut Connection, index: &Index) -> io::Result<Option<Index>> {
+    let Some(command) = index.command() else { return Ok(None) };
+    let Answer::Error(text) = call(connection, &command)? else { return Ok(None) };
+    if !text.contains("already exists") {
+        return Err(io::Error::other(text));
+    }
+    match describe(connection, &index.name)? {
+        Some(Index { definition: Err(why), .. }) => Err(io::Error::other(format!("{text}: {why}"))),
+        Some(found) => Ok(Some(found).filter(|found| !found.is_like(index))),
+        None => Err(io::Error::other(DIFFERS)),
     }
 }
 

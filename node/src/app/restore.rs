@@ -215,6 +215,10 @@ impl Restore {
         let restored = done.count(Fate::Restored);
         let failed = done.count(Fate::Failed);
         done.show(&format!("{restored} of {count} keys are restored"));
+        // The old indexes are of no use without the old keys.
+        if failed > 0 && restored == 0 {
+            indexes.skip("no key is restored");
+        }
         let outcome = outcome.and_then(|()| indexes.restore(self.replace, target));
         outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
         match (failed, evictions.finish()) {

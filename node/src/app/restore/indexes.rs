@@ -58,14 +58,16 @@ impl OldIndexes {
         Ok(())
     }
 
+    pub(super) fn skip(&mut self, why: &str) {
+        for index in self.0.drain(..) {
+            say!("{} is skipped: {why}", index.title());
+        }
+    }
+
     pub(super) fn restore(&self, replaces: bool, target: &mut Target<'_>) -> io::Result<()> {
+        let put = if replaces { indexes::replace } else { indexes::create };
         for index in &self.0 {
-            let outcome = target.persist(0, |connection| {
-                if replaces {
-                    indexes::remove(connection, &index.name, false)?;
-                }
-                indexes::create(connection, index)
-            });
+            let outcome = target.persist(0, |connection| put(connection, index));
             let title = index.title();
             outcome
                 .map_err(|error| io::Error::other(format!("{title} is not restored: {error}")))?;

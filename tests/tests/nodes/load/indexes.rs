@@ -276,3 +276,43 @@ fn a_restore_skips_the_indexes_that_its_user_may_not_read() {
     expect(restore(), 0, &["the index \"books\" is skipped: it exists\n"]);
     assert_eq!(node.ask(QUERY), FOUND);
 }
+
+/// Gives the node another index `books`, and makes it refuse writes.
+fn redefine_and_fill(node: &Node) {
+    assert_eq!(node.ask("ft.create books prefix 1 book: schema year numeric"), "OK");
+    node.ask("eval redis.call('set','large',string.rep('x',3000000)) 0");
+    node.ask("config set maxmemory 2mb maxmemory-policy noeviction");
+    until("the node is full", || node.ask("set small 1").contains("OOM").then_some(()));
+}
+
+#[test]
+fn a_restore_into_a_full_cluster_keeps_the_present_index() {
+    for (with_keys, says) in [(false, "is not restored"), (true, "skipped: no key is restored")] {
+        let node = flushed_node(with_keys);
+        redefine_and_fill(&node);
+        let restore = || run(&node.0, &["restore", "--last-flush", "--replace", "--yes"], "");
+        expect(restore(), 1, &[says, "OOM"]);
+        assert!(node.ask("ft.info books").ends_with("year numeric"));
+        node.ask("config set maxmemory 100mb");
+        wait_for(&node, "set small 1", "OK");
+        expect(restore(), 0, &["FT.CREATE books prefix 1 book: schema year numeric"]);
+        assert!(node.ask("ft.info books").ends_with("title text"));
+    }
+}
+
+#[test]
+fn a_restore_says_if_it_has_dropped_an_index_in_vain() {
+    let node = Node(Cluster::start_steady(1, &["--retention-s=1h"]));
+    let create_large = |name: &str| {
+        node.ask(&format!("ft.create {name} prefix 1 {} schema t tag", "k".repeat(63_000)))
+    };
+    assert_eq!(create_large("books"), "OK");
+    node.ask("flushall");
+    node.ask("ft.create books schema year numeric");
+    // These leave no room for a further large definition.
+    for number in 0..16 {
+        assert_eq!(create_large(&number.to_string()), "OK");
+    }
+    let outcome = run(&node.0, &["restore", "--last-flush", "--replace", "--yes"], "");
+    expect(outcome, 1, &["FT.CREATE books schema year numeric", "the former index is dropped"]);
+}

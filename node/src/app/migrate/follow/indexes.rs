@@ -96,17 +96,7 @@ pub(super) fn complete(found: &mut [Index], shard: &Shard) {
 }
 
 fn put(index: &Index, target: &mut Target) -> io::Result<()> {
-    let refusal = attempt(target, |connection| {
-        if index.definition.is_ok()
-            && let Some(found) = indexes::describe(connection, &index.name)?
-            && found.definition.is_ok()
-            && !found.is_like(index)
-        {
-            say!("Note: {} gets the definition of the source", index.title());
-            indexes::remove(connection, &index.name, false)?;
-        }
-        indexes::create(connection, index)
-    })?;
+    let refusal = attempt(target, |connection| indexes::replace(connection, index))?;
     let refused = refusal.err().and_then(|why| Index::left_out(&index.name, &why).warning());
     if let Some(warning) = refused.or_else(|| index.warning()) {
         target.warnings.show(warning);
