@@ -16,6 +16,9 @@ type Words = Vec<Vec<u8>>;
 /// The characters of a name that a message shows.
 const SHOWN_CHARACTERS: usize = 100;
 
+/// The start of each warning about indexes that a file has, but does not name.
+pub const UNNAMED: &str = "leaves out search indexes with unreadable names";
+
 /// One search index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

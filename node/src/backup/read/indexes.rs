@@ -6,7 +6,7 @@ use driftless_core::rdb::ModuleId;
 
 use super::{Place, Reading, search_record};
 use crate::backup::invalid;
-use crate::indexes::{Change, Index};
+use crate::indexes::{Change, Index, UNNAMED};
 
 /// No server has more. It bounds the work that a file can cause.
 const MOST_INDEXES: usize = 4_096;
@@ -40,13 +40,11 @@ impl Indexes {
         fields: Option<&[u8]>,
     ) -> io::Result<Option<String>> {
         let Some(record) = fields.and_then(|fields| search_record::read(id, fields)) else {
-            return Ok(Some(
-                "leaves out any search indexes: their record is unreadable".to_owned(),
-            ));
+            return Ok(Some(format!("{UNNAMED}: their number is unknown")));
         };
         record.indexes.into_iter().try_for_each(|index| self.add(place, index))?;
         let count = record.unnamed;
-        Ok((count > 0).then(|| format!("leaves out search indexes with unreadable names: {count}")))
+        Ok((count > 0).then(|| format!("{UNNAMED}: {count}")))
     }
 
     /// As in Redis, a flush of database 0 drops the indexes.

@@ -197,15 +197,20 @@ fn a_follower_takes_indexes_from_the_snapshot_and_the_stream() {
 }
 
 #[test]
-fn a_follower_asks_for_the_definition_that_the_snapshot_does_not_reveal() {
-    let primary = Primary::start();
-    let node = Node::start();
-    primary.has_index(info_of_redis("TAG SEPARATOR ,"));
-    let _follower = Tool::start(&node, &["follow", &primary.address]);
-    let rdb = changed_sample(|one| [&one[..2], &with_unknown_metric(one, b"books")].concat());
-    let stream = arrays(&["HSET book:1 shelf top"]);
-    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb), &stream]);
-    wait_for(&node, QUERY, FOUND);
+fn a_follower_asks_for_the_indexes_that_the_snapshot_does_not_reveal() {
+    let undecoded = changed_sample(|one| [&one[..2], &with_unknown_metric(one, b"books")].concat());
+    // The record counts two indexes, but only one is found in it.
+    let unnamed = changed_sample(|one| [&[2, 2], &one[2..]].concat());
+    let without_record = fs::read(file("redis-6.2.rdb")).expect("it is there");
+    for rdb in [undecoded, unnamed, without_record] {
+        let primary = Primary::start();
+        let node = Node::start();
+        primary.has_index(info_of_redis("TAG SEPARATOR ,"));
+        let _follower = Tool::start(&node, &["follow", &primary.address]);
+        let stream = arrays(&["HSET book:1 shelf top"]);
+        let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb), &stream]);
+        wait_for(&node, QUERY, FOUND);
+    }
 }
 
 /// The reply of Redis to FT.INFO, for an index on `book:` with the field `shelf`.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread::{sleep, spawn};
 
 use driftless::backup::{self, Input, Place};
-use driftless::indexes::Index;
+use driftless::indexes::{Index, UNNAMED};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::{ArgsBuffer, Parsed, parse_more};
 use indicatif::HumanBytes;
@@ -174,9 +174,8 @@ impl Applier {
         target: &mut Target,
     ) -> io::Result<()> {
         let mut input = Input::of_file(file)?;
-        let Survey { keys, stream_keyspace: keyspace, mut indexes } =
-            survey(&mut input).map_err(|error| self.shard.blame(&error))?;
-        indexes::complete(&mut indexes, &self.shard);
+        let Survey { keys, stream_keyspace: keyspace, indexes } =
+            survey(&mut input, &self.shard).map_err(|error| self.shard.blame(&error))?;
         if self.beginning == Beginning::Resumed {
             let Checkpoint { source: followed, .. } = target.checkpoint();
             if *followed != self.source {
@@ -321,8 +320,8 @@ pub(super) fn share(words: &Words, target: &mut Target) -> io::Result<()> {
     })
 }
 
-/// Checks a snapshot.
-fn survey(input: &mut Input) -> io::Result<Survey> {
+/// Checks a snapshot of a shard.
+fn survey(input: &mut Input, shard: &Shard) -> io::Result<Survey> {
     let progress = Progress::new("checking", Unit::Bytes(input.bytes()), "the spool");
     let mut survey = Survey::default();
     let contents = input.inspect(&mut survey, &|bytes| progress.advance(bytes))?;
@@ -330,9 +329,11 @@ fn survey(input: &mut Input) -> io::Result<Survey> {
         Some(format!("{kind} ({}, such as \"{}\")", it.count, it.first.as_ref()?.escape_ascii()))
     };
     let kinds: Vec<_> = contents.skipped.iter().filter_map(describe).collect();
-    // The source may yet tell the definitions that the snapshot does not reveal.
+    // An index that is still left out gets its warning when the others are created.
     let of_indexes: Vec<_> = survey.indexes.iter().filter_map(Index::warning).collect();
-    for warning in contents.warnings.iter().filter(|it| !of_indexes.contains(it)) {
+    let has_all_names = indexes::complete(&mut survey.indexes, shard);
+    let warnings = contents.warnings.iter().filter(|it| !of_indexes.contains(it));
+    for warning in warnings.filter(|it| !(has_all_names && it.starts_with(UNNAMED))) {
         progress.say(&format!("Warning: {warning}"));
     }
     if !kinds.is_empty() {

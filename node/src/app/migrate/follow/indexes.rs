@@ -81,18 +81,21 @@ pub(super) fn mirror(listing: Listing, target: &mut Target) -> io::Result<()> {
     Ok(())
 }
 
-/// Asks the source for the definitions that its snapshot does not reveal. If they have changed
-/// since, the stream repeats that.
-pub(super) fn complete(found: &mut [Index], shard: &Shard) {
-    if found.iter().all(|index| index.definition.is_ok()) {
-        return;
-    }
+/// Asks the source for the indexes and definitions that its snapshot does not reveal. If they have
+/// changed since, the stream repeats that. Returns whether the source has listed its indexes.
+///
+/// It always asks, because a record of an unknown module may hide indexes too.
+pub(super) fn complete(found: &mut Vec<Index>, shard: &Shard) -> bool {
     let listing = shard.contact().and_then(|mut it| indexes::list(&mut it.connection));
-    // Without an answer, those indexes are named.
-    let told = listing.map(Listing::into_known).unwrap_or_default();
-    for index in found.iter_mut().filter(|index| index.definition.is_err()) {
-        named(&told, &index.name).inspect(|told| index.clone_from(told));
+    let Ok(Listing::Shown(listed)) = listing else { return false };
+    for index in listed {
+        match found.iter_mut().find(|it| it.name == index.name) {
+            None => found.push(index),
+            Some(known) if known.definition.is_err() => *known = index,
+            Some(_) => (),
+        }
     }
+    true
 }
 
 fn put(index: &Index, target: &mut Target) -> io::Result<()> {
