@@ -65,7 +65,7 @@ impl Server {
 
 /// Whether another attempt may succeed. Error replies and our own verdicts have the kind `Other`,
 /// which the operating system never reports.
-fn is_transient(error: &io::Error) -> bool {
+pub(super) fn is_transient(error: &io::Error) -> bool {
     let text = error.to_string();
     error.kind() != io::ErrorKind::Other
         || is_for_now(&text)

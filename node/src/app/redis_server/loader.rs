@@ -1,5 +1,5 @@
 //! Loads the files of Redis into an empty node, before any client is admitted. The first command
-//! that fails ends the load.
+//! that fails ends the load, unless it creates a search index.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -17,6 +17,7 @@ use super::redis_files::Source;
 use crate::app::cli::load::admission::Admission;
 use crate::app::cli::load::large::LargeKeys;
 use crate::app::indexes;
+use crate::app::migrate::is_transient;
 use crate::app::replay::{self, Words, borrowed, owned};
 use crate::app::resp::{Answer, Connection};
 
@@ -157,10 +158,15 @@ impl Target for Loader<'_> {
 
     fn indexes(&mut self, _: Place, all: &[Index]) -> io::Result<()> {
         self.flush()?;
-        all.iter().try_for_each(|index| {
-            let failed = |error| io::Error::other(format!("{}: {error}", index.title()));
-            indexes::create(self.connection, index).map_err(failed)
-        })
+        for index in all {
+            let Err(error) = indexes::create(self.connection, index) else { continue };
+            if is_transient(&error) {
+                return Err(io::Error::other(format!("{}: {error}", index.title())));
+            }
+            // Another start would get the same refusal, and the keys are usable without the index.
+            tracing::warn!("leaves out {}: {error}", index.title());
+        }
+        Ok(())
     }
 
     fn wrong_line(&mut self, place: Place, problem: &str) -> io::Result<()> {

@@ -94,6 +94,18 @@ fn indexes_come_from_the_files_of_redis_and_go_into_the_dump() {
 }
 
 #[test]
+fn an_index_beyond_the_limits_is_left_out() {
+    let dir = Dir::new();
+    let names = ["n".repeat(1_025)].into_iter().chain((0..257).map(|it| format!("i{it}")));
+    write_aof(&dir, &arrays(names.map(|name| format!("FT.CREATE {name} SCHEMA t TAG"))));
+    let server = dir.start(AOF);
+    assert_has(&server.output(), "nnn...\": ERR the name of an index has at most");
+    assert_has(&server.output(), "leaves out the index \"i256\": ERR a cluster has at most");
+    assert_eq!(server.ask("ft._list").split(' ').count(), 256);
+    assert_eq!(server.ask("get text"), "hello");
+}
+
+#[test]
 fn a_dump_loads_in_full_whatever_maxmemory_is() {
     let dir = Dir::new();
     let fill = "eval redis.call('set','a',string.rep('x',3000000)) 0; set b 1; save";
