@@ -19,7 +19,8 @@ const NO_HEADER: &str =
 
 /// Reads to the end of the file, or to a line that says `quit`.
 pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
-    let mut commands = Commands { reading, stage: Stage::Begin, transaction: None };
+    let mut commands =
+        Commands { reading, stage: Stage::Begin, transaction: None, held_select: None };
     let mut cutter = Cutter::default();
     let mut args = ArgsBuffer::default();
     let mut piece = vec![0; READ_BYTES];
@@ -74,6 +75,8 @@ struct Commands<'r, 't> {
     reading: &'r mut Reading<'t>,
     stage: Stage,
     transaction: Option<Transaction>,
+    /// The place of a backup's `SELECT 0` that no key has followed yet.
+    held_select: Option<Place>,
 }
 
 impl Commands<'_, '_> {
@@ -147,7 +150,7 @@ impl Commands<'_, '_> {
         {
             return self.reading.indexes.add(place, index);
         }
-        let Some(mark) = mark_of(words) else { return self.command(place, words) };
+        let Some(mark) = mark_of(words) else { return self.command_of_backup(place, words) };
         if !is_end_mark(words) {
             return Note::parse(mark).map_or(Ok(()), |note| self.reading.note(place, note));
         }
@@ -156,6 +159,25 @@ impl Commands<'_, '_> {
         }
         self.stage = Stage::Ended;
         Ok(())
+    }
+
+    /// A backup also selects keyspace 0 for its indexes. That must not count as a further keyspace
+    /// with keys, so the SELECT waits for a key.
+    fn command_of_backup(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
+        match words {
+            [b"SELECT", b"0"] => {
+                self.held_select = Some(place);
+                return Ok(());
+            }
+            [b"SELECT", ..] => self.held_select = None,
+            [b"FUNCTION" | b"SCRIPT", ..] => (),
+            _ => {
+                if let Some(place) = self.held_select.take() {
+                    self.command(place, &[b"SELECT", b"0"])?;
+                }
+            }
+        }
+        self.command(place, words)
     }
 
     /// The transactions of an AOF go on without MULTI and EXEC, because their keys may lie in

@@ -74,6 +74,23 @@ fn each_format_of_a_backup_brings_the_indexes_back() {
 }
 
 #[test]
+fn the_indexes_of_a_backup_do_not_count_as_a_keyspace() {
+    let source = Node::start();
+    let target = Node::start();
+    assert_eq!(source.ask(CREATE), "OK");
+    source.ask("-n 3 set three 3");
+    for name in ["backup.resp", "backup.rdb"] {
+        let path = source.write(name, b"");
+        let path = &*path.to_string_lossy();
+        assert!(source.cli(&["--save", path]).1);
+        target.ask("flushall");
+        let (said, is_loaded) = target.cli(&["-n", "5", "--load", path]);
+        assert!(is_loaded && said.contains("only keyspace 0 has indexes"), "{name}: {said}");
+        assert_eq!(target.ask("-n 5 get three"), "3");
+    }
+}
+
+#[test]
 fn an_export_and_a_scan_save_the_indexes() {
     let mut source = Hosted::start(&[]);
     let target = Node::start();
