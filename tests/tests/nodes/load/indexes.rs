@@ -91,6 +91,18 @@ fn the_indexes_of_a_backup_do_not_count_as_a_keyspace() {
 }
 
 #[test]
+fn a_server_without_search_gets_only_the_keys() {
+    let target = Hosted::start(&["FT."]);
+    let mut load = Command::new(binary());
+    load.args(["cli", "-p", target.address.trim_start_matches("127.0.0.1:"), "--load"]);
+    let output = load.arg(file(SAMPLE)).output().expect("it runs");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{said}");
+    assert!(said.contains("leaves out the index \"parts\": the server has no search"), "{said}");
+    assert_eq!(target.node.ask("exists part:1 part:2 plain"), "3");
+}
+
+#[test]
 fn an_export_and_a_scan_save_the_indexes() {
     let mut source = Hosted::start(&[]);
     let target = Node::start();

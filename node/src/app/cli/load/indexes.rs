@@ -8,7 +8,7 @@ use driftless::indexes::Index;
 
 use super::tally::Tally;
 use crate::app::cli::{Cli, connect};
-use crate::app::indexes::{self, DIFFERS};
+use crate::app::indexes::{self, DIFFERS, Listing};
 use crate::app::resp::Answer;
 
 /// The indexes of a file, and the place of the last one.
@@ -37,13 +37,16 @@ impl Indexes {
 
     pub(super) fn create(&self, cli: &Cli, tally: &mut Tally) -> io::Result<()> {
         if cli.keyspace > 0 {
-            for index in self.usable() {
-                eprintln!("Warning: leaves out {}: only keyspace 0 has indexes", index.title());
-            }
+            self.leave_out("only keyspace 0 has indexes");
             return Ok(());
         }
         let connection = &mut connect(cli)?;
-        let kept = if cli.keys_only { indexes::list(connection)?.into_known() } else { Vec::new() };
+        let listing = indexes::list(connection)?;
+        if matches!(listing, Listing::Absent) {
+            self.leave_out("the server has no search");
+            return Ok(());
+        }
+        let kept = if cli.keys_only { listing.into_known() } else { Vec::new() };
         for index in self.usable().filter(|index| indexes::named(&kept, &index.name).is_none()) {
             let answer = match indexes::create(connection, index) {
                 Ok(()) => Answer::Null,
@@ -52,6 +55,12 @@ impl Indexes {
             tally.take_one(self.place, &index.name, answer)?;
         }
         Ok(())
+    }
+
+    fn leave_out(&self, why: &str) {
+        for index in self.usable() {
+            eprintln!("Warning: leaves out {}: {why}", index.title());
+        }
     }
 
     fn usable(&self) -> impl Iterator<Item = &Index> {
