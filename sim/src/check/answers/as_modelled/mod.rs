@@ -332,6 +332,7 @@ impl AsModelled {
         session.has_eventual = self.has_eventual;
         session.has_no_limits = session.must_cross && self.level >= Some(Level::RELEASE_0_4);
         session.may_lack_documents = may_lack_documents;
+        session.connection.may_lack_modules = may_lack_documents;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =

@@ -71,7 +71,7 @@ pub(super) struct Session {
     pub(super) has_no_limits: bool,
     /// Whether its engine may go by a level without documents.
     pub(super) may_lack_documents: bool,
-    connection: Connection,
+    pub(super) connection: Connection,
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
     watches_since: Moment,
