@@ -19,8 +19,8 @@ use crate::words::parse_number;
 const VALUE_STEPS: usize = 64;
 /// The steps for looking up a field of a hash. A small hash is searched from its beginning.
 pub(crate) const LOOKUP_STEPS: usize = 512;
-/// The steps that the path of one field may take, and the further ones for each byte of its document.
-/// A turn cannot end amid a path.
+/// The steps that the path of one field may take, and the further ones for each byte of its
+/// document. A turn cannot end amid a path.
 const PATH_STEPS: u64 = 1 << 20;
 const PATH_STEPS_A_BYTE: u64 = 32;
 /// The bytes that each value counts towards [`INDEXED_BYTES_MAX`], beside those of its text.
@@ -61,8 +61,8 @@ pub(crate) enum Raw<'a> {
 }
 
 impl Analysis {
-    /// Reads the next field, and adds its steps to `spent`. The outcome depends only on the document
-    /// and the definition, so it can be repeated for a removal.
+    /// Reads the next field, and adds its steps to `spent`. The outcome depends only on the
+    /// document and the definition, so it can be repeated for a removal.
     pub(crate) fn read(
         &mut self,
         field: &Field,

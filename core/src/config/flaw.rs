@@ -368,7 +368,8 @@ pub enum Flaw {
     IndexLeavesUpdateOpen,
     /// Slow queries wait at their partitions, also after their clients have left.
     SlowQueriesPileUp,
-    /// An export at an earlier time takes a log for complete that ends amid the parts of a large write.
+    /// An export at an earlier time takes a log for complete that ends amid the parts of a large
+    /// write.
     UntilTrustsParts,
     /// A deposed leader assumes that a client of another engine has written after its read.
     HandedReadSeemsOvertaken,

@@ -26,7 +26,8 @@ struct Partition {
     corrupt: Moment,
     /// When a leader last had a seal, and whether it still has.
     sealed: (Moment, bool),
-    /// Whether its leader has sent `TimeoutNow`, and when that was last seen. It then serves nobody.
+    /// Whether its leader has sent `TimeoutNow`, and when that was last seen. It then serves
+    /// nobody.
     is_handed_over: bool,
     handed_over: Moment,
     /// The latest term with a leader.

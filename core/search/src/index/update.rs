@@ -1,7 +1,7 @@
 //! Replaces the document of a key. That may take longer than a turn, so an update can pause.
 //!
-//! It reads both documents field by field, and gathers the records of the fields that differ. Then it
-//! swaps the entry, and changes those records one by one.
+//! It reads both documents field by field, and gathers the records of the fields that differ. Then
+//! it swaps the entry, and changes those records one by one.
 //!
 //! **Invariant: at each pause, the counts, names and deadlines agree with the entries.** Only the
 //! records of values do not, so the index can describe itself, but not answer a query.

@@ -2,8 +2,8 @@
 //!
 //! With one partition, a search takes one round. With several, it collects statistics if scores
 //! matter, then the best hits of each partition, and then the contents of those on the page. If one
-//! of these has changed meanwhile, it ranks again, and gets their contents with the hits. If the page
-//! has other keys by then, it ranks a last time, and gets the contents of all hits.
+//! of these has changed meanwhile, it ranks again, and gets their contents with the hits. If the
+//! page has other keys by then, it ranks a last time, and gets the contents of all hits.
 //!
 //! A user who may not read all keys first asks what the index covers. So no work is done for a
 //! query that is denied, and no error tells of its keys.

@@ -4,8 +4,8 @@
 //! The engine of the client keeps the other replies, and asks that partition again without a limit.
 //! An engine runs one such step at a time, and replies `LATER` to all others.
 //!
-//! **Invariant: no slow step waits at a partition.** It waits at the engine of its client, so it ends
-//! with that client.
+//! **Invariant: no slow step waits at a partition.** It waits at the engine of its client, so it
+//! ends with that client.
 
 use alloc::vec::Vec;
 
@@ -16,7 +16,8 @@ use crate::placement::Partitioning;
 
 /// The reply to a step that has to be asked again.
 pub(crate) const LATER: &[u8] = b"+LATER\r\n";
-/// A quick round has the steps of this many turns in all partitions together: a quarter of a second.
+/// A quick round has the steps of this many turns in all partitions together: a quarter of a
+/// second.
 const QUICK_TURNS: u64 = 400;
 
 /// The steps that a partition may take for one question.

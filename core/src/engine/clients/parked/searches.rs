@@ -27,8 +27,8 @@ use crate::session::{LOST, PARTIAL, Parked};
 use crate::store::INDEXED_KEYSPACE;
 use crate::time::{Instant, Span};
 
-/// The time before a command asks again for an index that is being built, or for its turn among slow
-/// queries. It doubles.
+/// The time before a command asks again for an index that is being built, or for its turn among
+/// slow queries. It doubles.
 const FIRST_PAUSE: Span = Span::millis(1);
 const LONGEST_PAUSE: Span = Span::millis(64);
 /// The rounds that begin in one turn. Each step here may take a part of a turn.
