@@ -57,7 +57,7 @@ impl ModuleId {
     }
 
     /// Whether both name the same type.
-    pub fn has_name_of(self, other: Self) -> bool {
+    pub(crate) fn has_name_of(self, other: Self) -> bool {
         self.0 >> ENCODING_BITS == other.0 >> ENCODING_BITS
     }
 

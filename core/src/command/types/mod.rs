@@ -24,11 +24,11 @@ pub struct ModuleType {
     /// The type in the store.
     pub value_type: Type,
     /// No key has the type below this level.
-    pub level: Level,
+    pub(crate) level: Level,
     /// The encoding in which RDB files and DUMP hold the text, as one string.
     pub id: ModuleId,
     /// The size of the longest text.
-    pub most_bytes: usize,
+    pub(crate) most_bytes: usize,
     /// The file of Redis's module, without its extension.
     pub module: &'static str,
     /// The command that returns the text of a key. HTTP and lines show that text as JSON.
