@@ -177,9 +177,12 @@ impl<R: Records, D: Document> Index<R, D> {
     fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vec<u8>)]) {
         for (field, own) in &mut self.vectors {
             let vector = new.iter().find(|(other, _)| other == field).map(|(_, it)| &it[..]);
-            if own.get(id) != vector {
-                own.remove(id);
-                vector.into_iter().for_each(|vector| own.insert(id, vector));
+            if own.get(id) == vector {
+                continue;
+            }
+            own.remove(id);
+            if let Some(vector) = vector {
+                own.insert(id, vector);
             }
         }
     }

@@ -131,7 +131,9 @@ impl Shown {
             Self::None => put_u32(out, 0),
             Self::Keys(keys) => {
                 put_u32(out, keys.len() as u32);
-                keys.iter().for_each(|key| put_short(out, key));
+                for key in keys {
+                    put_short(out, key);
+                }
             }
             Self::All => put_u32(out, u32::MAX),
         }
