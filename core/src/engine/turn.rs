@@ -519,13 +519,14 @@ impl Turn<'_> {
     }
 
     /// A client sends no more commands, but some of them were not taken yet. The present one does
-    /// not wait for an element or for replicas any more. Commands that a pause holds back never
-    /// run, nor do writes that wait for the users: the client has given up, and may have sent them
-    /// elsewhere.
+    /// not wait for an element, for replicas or for a slow query any more. Commands that a pause
+    /// holds back never run, nor do writes that wait for the users: the client has given up, and
+    /// may have sent them elsewhere.
     pub fn client_waits_no_longer(&mut self, client: ClientId) {
         let Engine { shared, clients, .. } = &mut *self.engine;
         let now = shared.now.mono;
         clients.parked.unblock(client, false, &mut shared.context(self.out));
+        clients.parked.searches.client_waits_no_longer(client);
         if shared.sessions.client(client).is_some_and(|it| it.connection.is_paused(now)) {
             clients::end(client, None, &mut shared.context(self.out));
         }

@@ -1,7 +1,7 @@
 //! Search indexes on real nodes: what a query sees, an undone flush, and what operators see.
 
 use std::io::{ErrorKind, Write as _};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
@@ -241,7 +241,7 @@ fn slow_queries_hold_up_no_other_query_no_long_command_and_no_write() {
     let () = writer.sadd("numbers", (0..50_000).collect::<Vec<_>>()).unwrap();
     assert_eq!(count(&mut writer, "texts"), 1);
 
-    let phrase = format!("\"{}\"", "ab ".repeat(2_000));
+    let phrase = format!("\"{}\"", "ab ".repeat(1_200));
     let query = cmd("FT.SEARCH").arg("texts").arg(phrase).get_packed_command();
     let searchers = [(); QUERIES].map(|()| {
         let mut searcher = TcpStream::connect(cluster.address(0)).unwrap();
@@ -260,10 +260,22 @@ fn slow_queries_hold_up_no_other_query_no_long_command_and_no_write() {
     // This one is too long for a turn, but not slow.
     let pair = cmd("FT.SEARCH").arg(&["texts", "\"ab ab\"", "LIMIT", "0", "0"]).query(&mut writer);
     assert_eq!(pair, Ok((1,)));
-    for searcher in searchers {
+    for searcher in &searchers {
         let reply = searcher.peek(&mut [0]).map_err(|error| error.kind());
         assert_eq!(reply, Err(ErrorKind::WouldBlock), "the commands have waited for a query");
     }
+
+    // A timeout of a client looks like this. Only the query that has begun goes on.
+    for searcher in &searchers {
+        searcher.shutdown(Shutdown::Write).unwrap();
+    }
+    until("the waiting queries end", || {
+        let has_ended = |searcher: &&TcpStream| {
+            let mut reply = [0; 22];
+            searcher.peek(&mut reply).is_ok() && reply == *b"-ERR The query is slow"
+        };
+        (searchers.iter().filter(has_ended).count() >= QUERIES - 1).then_some(())
+    });
 }
 
 #[test]

@@ -22,8 +22,9 @@ const TERM_STEPS: usize = 256;
 /// The steps for finding the stem of a word, and the further ones for each of its bytes.
 const STEM_STEPS: usize = 512;
 const STEM_BYTE_STEPS: usize = 8;
-/// The steps for counting a position in a posting.
+/// The steps for counting a position in a posting, and those for matching it in a phrase.
 const COUNT_STEPS: usize = 2;
+const PHRASE_STEPS: usize = 64;
 /// A distance takes a step for this many bytes of a vector.
 const VECTOR_BYTES_A_STEP: usize = 8;
 
@@ -263,7 +264,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let mut ids: Option<Vec<Id>> = None;
         for (offset, term) in (0..).zip(terms) {
             let mut own = Vec::new();
-            self.each_posting(field, term, ids.as_deref().or(within), VISIT_STEPS, |posting| {
+            self.each_posting(field, term, ids.as_deref().or(within), PHRASE_STEPS, |posting| {
                 let positions = posting.positions().filter_map(|it| it.checked_sub(offset));
                 own.extend(positions.map(|start| (posting.id, start)));
             })?;

@@ -21,6 +21,8 @@ pub struct Commands {
     allowed: [u64; WORDS],
     /// Commands that are allowed with a certain first argument, which is in lower case.
     first_arguments: BTreeSet<(CommandId, Vec<u8>)>,
+    /// The same for commands of search that are denied on a certain index.
+    denied_indexes: BTreeSet<(CommandId, Vec<u8>)>,
     /// The rules, in order, at most one a name: `+@read`, `-get`. The first is for `@all`.
     rules: Vec<String>,
 }
@@ -31,6 +33,7 @@ impl Commands {
         Self {
             allowed: [0; WORDS],
             first_arguments: BTreeSet::new(),
+            denied_indexes: BTreeSet::new(),
             rules: alloc::vec!["-@all".to_owned()],
         }
     }
@@ -40,6 +43,7 @@ impl Commands {
         Self {
             allowed: [u64::MAX; WORDS],
             first_arguments: BTreeSet::new(),
+            denied_indexes: BTreeSet::new(),
             rules: alloc::vec!["+@all".to_owned()],
         }
     }
@@ -57,8 +61,12 @@ impl Commands {
 
     /// Whether a rule such as `+select|1` allows a command.
     pub(super) fn has_first_argument(&self, spec: &Spec, args: &Args<'_>) -> bool {
-        let is_given = |first: &[u8]| args.get(1).is_some_and(|it| it.eq_ignore_ascii_case(first));
-        self.first_arguments.iter().any(|(id, first)| *id == spec.id && is_given(first))
+        is_listed(&self.first_arguments, spec, args)
+    }
+
+    /// Whether a rule such as `-ft.search|books` denies a command.
+    pub(super) fn denies_index(&self, spec: &Spec, args: &Args<'_>) -> bool {
+        is_listed(&self.denied_indexes, spec, args)
     }
 
     /// The rules, in order.
@@ -102,7 +110,14 @@ impl Commands {
             } else if first.is_empty() {
                 return Err("Syntax error");
             } else if allow && spec.subcommands().is_empty() {
-                self.first_arguments.insert((spec.id, first.into()));
+                let allowed = (spec.id, first.into());
+                self.denied_indexes.remove(&allowed);
+                self.first_arguments.insert(allowed);
+            } else if spec.is_of_search() {
+                // Earlier releases have accepted such a rule, so it cannot be refused.
+                let denied = (spec.id, first.into());
+                self.first_arguments.remove(&denied);
+                self.denied_indexes.insert(denied);
             } else {
                 self.set(table::subcommand(spec, first.as_bytes()).ok_or(UNKNOWN)?.id, allow);
             }
@@ -121,6 +136,7 @@ impl Commands {
 
     fn set(&mut self, id: CommandId, allow: bool) {
         self.first_arguments.retain(|(command, _)| *command != id);
+        self.denied_indexes.retain(|(command, _)| *command != id);
         let word = id.at() / 64;
         let bit = 1 << (id.at() % 64);
         if allow {
@@ -129,6 +145,11 @@ impl Commands {
             self.allowed[word] &= !bit;
         }
     }
+}
+
+fn is_listed(listed: &BTreeSet<(CommandId, Vec<u8>)>, spec: &Spec, args: &Args<'_>) -> bool {
+    let is_given = |first: &[u8]| args.get(1).is_some_and(|it| it.eq_ignore_ascii_case(first));
+    listed.iter().any(|(id, first)| *id == spec.id && is_given(first))
 }
 
 /// The bit of a category, by its name without the `@`.

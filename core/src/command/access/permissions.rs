@@ -153,9 +153,13 @@ impl Permissions {
         Ok(())
     }
 
-    /// Whether its rules name a command, or that command with this first argument.
+    /// Whether its rules allow a command with this first argument.
     pub(super) fn may_run(&self, spec: &Spec, args: &Args<'_>) -> bool {
-        self.has_command(spec) || self.commands.has_first_argument(spec, args)
+        if self.has_command(spec) {
+            !self.commands.denies_index(spec, args)
+        } else {
+            self.commands.has_first_argument(spec, args)
+        }
     }
 
     /// Whether a command may be run. Its number of arguments has been checked.

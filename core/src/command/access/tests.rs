@@ -151,6 +151,11 @@ fn an_index_needs_the_rights_on_all_keys_of_its_prefixes() {
         ("~app[*", "app*", false, false),
         ("~doc:* (+get ~app:*)", "app:", false, false),
         ("~app:* -ft.search +ft.search|books", "app:", true, true),
+        ("~app:* -ft.search|films", "app:", true, true),
+        ("~app:* -ft.search|books -ft.create|i", "app:", false, false),
+        ("~app:* -ft.search|books +ft.search|books", "app:", true, true),
+        ("~app:* -ft.search|books +@search", "app:", true, true),
+        ("~app:* -@all +ft.search|books -ft.search|books", "app:", false, false),
     ] {
         let user = user(&alloc::format!("+@search {rules}"));
         let args = &buffer.compose(&mut bytes, &[b"FT.SEARCH", b"books", b"*"]);

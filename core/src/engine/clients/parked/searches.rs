@@ -37,6 +37,8 @@ const ROUNDS_A_TURN: usize = 4;
 /// It lasts if a partition has lost the definition with its data. FT.CREATE adds it there.
 const REPLACED: &str =
     "TRYAGAIN Not all partitions have this index. If this lasts, repeat its FT.CREATE";
+/// A client that has closed its socket looks like one that has only finished sending.
+const ABANDONED: &[u8] = b"-ERR The query is slow, and its client has closed its side\r\n";
 const MALFORMED: &[u8] = b"-ERR a partition has sent a malformed reply to a search\r\n";
 
 /// The open commands of one engine's clients.
@@ -55,6 +57,8 @@ struct Search {
     is_restricted: bool,
     /// Whether a round is on its way.
     is_asking: bool,
+    /// Whether its client has closed its side behind further commands.
+    waits_no_longer: bool,
     /// Whether DD may have deleted keys.
     has_deleted: bool,
     /// When it first had to pause, the length of its last pause, and the end of that.
@@ -72,7 +76,8 @@ impl Searches {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
-        let may_have_index = asked.keyspace == INDEXED_KEYSPACE && asked.agreed.eventual.is_none();
+        let is_eventual = context.ring.eventual_keyspaces().has(asked.keyspace);
+        let may_have_index = asked.keyspace == INDEXED_KEYSPACE && !is_eventual;
         if !may_have_index || context.ring.level() < Level::RELEASE_0_7 {
             return context.reply_bytes(ticket, &Inquiry::without_index(spec.id, args, proto));
         }
@@ -92,6 +97,7 @@ impl Searches {
             inquiry,
             is_restricted,
             is_asking: false,
+            waits_no_longer: false,
             has_deleted: false,
             paused_since: None,
             pause: FIRST_PAUSE,
@@ -146,6 +152,9 @@ impl Searches {
         let ticket = search.command.ticket;
         let reply = match search.take(replies, users, context) {
             Next::Round => None,
+            Next::Slow | Next::Busy if search.is_abandoned(context) => {
+                Some(search.failure(ABANDONED.to_vec()))
+            }
             Next::Slow => {
                 // A query that has its turn goes before those that wait for theirs.
                 search.pause = FIRST_PAUSE;
@@ -174,6 +183,12 @@ impl Searches {
             self.open.insert(client, search);
         }
         None
+    }
+
+    pub(in crate::engine) fn client_waits_no_longer(&mut self, client: ClientId) {
+        if let Some(search) = self.open.get_mut(&client) {
+            search.waits_no_longer = true;
+        }
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -227,6 +242,12 @@ impl Search {
         let next =
             self.inquiry.take(each_reply(replies).collect(), &asked.args, may_use, context.flaw);
         next.unwrap_or_else(|Malformed| Next::Failed(MALFORMED.to_vec()))
+    }
+
+    /// Whether its client sends no more, as after a timeout.
+    fn is_abandoned(&self, context: &Context<'_>) -> bool {
+        let client = context.sessions.client(self.command.ticket.client).expect("it is open");
+        self.waits_no_longer || client.closing
     }
 
     fn restart(&mut self, context: &Context<'_>) {
