@@ -395,7 +395,7 @@ mod tests {
     #[test]
     fn a_permit_that_nobody_repeats_ends() {
         let mut bench = Bench::default();
-        assert_eq!(bench.say(Keep, 1, Command, 30), []);
+        assert_eq!(bench.say(Keep, 1, Command, 30), [1]);
         bench.wait(1_999);
         assert_eq!(bench.say(Want, 2, Command, 30), []);
         bench.wait(1);
