@@ -1,8 +1,8 @@
 //! Long commands run on threads of their own, so that they delay neither other clients nor the
 //! heartbeats of the engine.
 //!
-//! Each [`Pool`](driftless_core::Pool) has its own threads. A partition's writes wait for some long
-//! commands, so those must not wait for queries. Nor may quick queries wait for slow ones.
+//! Each pool of work has its own threads. A partition's writes wait for some long commands, so
+//! those must not wait for queries. Nor may quick queries wait for slow ones.
 
 use std::sync::Arc;
 #[cfg(not(madsim))]
