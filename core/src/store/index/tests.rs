@@ -143,3 +143,22 @@ fn a_rescue_brings_the_definitions_back() {
     assert_eq!(Catalog::of(&store).0, before);
     assert!(matches!(store.get(key("a1")).map(|it| it.content), Some(Content::Items(_))));
 }
+
+#[test]
+fn a_drain_ends_after_its_steps() {
+    let mut store = store_of_hashes(0);
+    store.keep_indexes(AT_ONCE);
+    let words: Vec<_> = (0..1_000).map(|number| format!("w{number}")).collect();
+    let text = words.join(" ");
+    let field = Field { name: b"w", value: text.as_bytes(), expires_at: None };
+    set_field("a", field, &mut store, Version(1));
+
+    // Each word takes about a thousand steps.
+    let mut turns = 0;
+    while !store.are_indexes_current() {
+        store.keep_indexes(Upkeep { drain_steps: 100_000, ..AT_ONCE });
+        turns += 1;
+    }
+    assert!((10..20).contains(&turns), "{turns} turns");
+    assert_eq!(store.audit_indexes(), Ok(2));
+}
