@@ -156,7 +156,7 @@ impl Allowance {
             granted_at: granted_at.or((request != Request::Want).then_some(now)),
             is_reported: request == Request::Report,
             heard_at: now,
-            // It may have been passed by its own return. The answer then brings another one.
+            // A repeat may arrive after the return of its permit. The engine then returns it again.
             awaits_answer: request != Request::Keep || at == self.entries.len(),
         };
         match self.entries.get_mut(at) {

@@ -152,8 +152,8 @@ pub(crate) use scripts::{
     FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, is_confined, via_node,
 };
 pub(crate) use search::{
-    Allowance as SearchAllowance, FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext,
-    Question, SEARCH_STEPS_AN_ITEM, is_slow_step, refusal_of_definition,
+    FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext, Question, SEARCH_STEPS_AN_ITEM,
+    StepLimit, is_slow_step, refusal_of_definition,
 };
 pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};

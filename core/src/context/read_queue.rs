@@ -357,7 +357,7 @@ pub(super) fn push(
 ) {
     let memory = command.own_memory();
     let (cost, is_bound) = command.reply_size();
-    // Room for the largest reply would keep other reads waiting for seconds. There is only one.
+    // The one slow query reserves no room, because other reads would wait seconds for it.
     let is_slow = command.pool() == Pool::SlowQueries;
     let reply = (is_bound || is_slow).then_some(cost);
     add(Read { job: Job::Command(command), origin, name, place: 0, reply, cost, memory }, context);

@@ -2,7 +2,7 @@
 
 use crate::ids::PartitionId;
 
-/// The long command that has the turn, from when its partition takes it until its result is back.
+/// The name of its long command, from its arrival until its result is back.
 #[derive(Debug, Default)]
 pub(crate) struct SlowQuery(Option<(PartitionId, u64)>);
 
@@ -15,7 +15,7 @@ impl SlowQuery {
         self.0 = Some(name);
     }
 
-    /// Any long command has ended.
+    /// A long command has ended, which may be this one.
     pub(crate) fn end(&mut self, name: (PartitionId, u64)) {
         self.0.take_if(|running| *running == name);
     }

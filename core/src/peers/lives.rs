@@ -51,7 +51,7 @@ struct Substitutes {
     after: Life,
     /// Whether this process has heard that life.
     has_heard_earlier: bool,
-    /// The first one. A node that has joined began on an empty disk too, so it may be the real one.
+    /// The first substitute. It may have run on the real disk, which was empty at the join.
     first: Life,
 }
 

@@ -21,8 +21,8 @@ pub struct Commands {
     allowed: [u64; WORDS],
     /// Commands that are allowed with a certain first argument, which is in lower case.
     first_arguments: BTreeSet<(CommandId, Vec<u8>)>,
-    /// The same for commands of search that are denied on a certain index.
-    denied_indexes: BTreeSet<(CommandId, Vec<u8>)>,
+    /// Commands of JSON and search that are denied with a certain first argument.
+    denied_arguments: BTreeSet<(CommandId, Vec<u8>)>,
     /// The rules, in order, at most one a name: `+@read`, `-get`. The first is for `@all`.
     rules: Vec<String>,
 }
@@ -33,7 +33,7 @@ impl Commands {
         Self {
             allowed: [0; WORDS],
             first_arguments: BTreeSet::new(),
-            denied_indexes: BTreeSet::new(),
+            denied_arguments: BTreeSet::new(),
             rules: alloc::vec!["-@all".to_owned()],
         }
     }
@@ -43,7 +43,7 @@ impl Commands {
         Self {
             allowed: [u64::MAX; WORDS],
             first_arguments: BTreeSet::new(),
-            denied_indexes: BTreeSet::new(),
+            denied_arguments: BTreeSet::new(),
             rules: alloc::vec!["+@all".to_owned()],
         }
     }
@@ -65,8 +65,8 @@ impl Commands {
     }
 
     /// Whether a rule such as `-ft.search|books` denies a command.
-    pub(super) fn denies_index(&self, spec: &Spec, args: &Args<'_>) -> bool {
-        is_listed(&self.denied_indexes, spec, args)
+    pub(super) fn denies_first_argument(&self, spec: &Spec, args: &Args<'_>) -> bool {
+        is_listed(&self.denied_arguments, spec, args)
     }
 
     /// The rules, in order.
@@ -111,13 +111,13 @@ impl Commands {
                 return Err("Syntax error");
             } else if allow && spec.subcommands().is_empty() {
                 let allowed = (spec.id, first.into());
-                self.denied_indexes.remove(&allowed);
+                self.denied_arguments.remove(&allowed);
                 self.first_arguments.insert(allowed);
-            } else if spec.is_of_search() {
-                // Earlier releases have accepted such a rule, so it cannot be refused.
+            } else if is_of_json_or_search(command) && spec.subcommands().is_empty() {
+                // Stored users may have such a rule, so it cannot be refused.
                 let denied = (spec.id, first.into());
                 self.first_arguments.remove(&denied);
-                self.denied_indexes.insert(denied);
+                self.denied_arguments.insert(denied);
             } else {
                 self.set(table::subcommand(spec, first.as_bytes()).ok_or(UNKNOWN)?.id, allow);
             }
@@ -136,7 +136,7 @@ impl Commands {
 
     fn set(&mut self, id: CommandId, allow: bool) {
         self.first_arguments.retain(|(command, _)| *command != id);
-        self.denied_indexes.retain(|(command, _)| *command != id);
+        self.denied_arguments.retain(|(command, _)| *command != id);
         let word = id.at() / 64;
         let bit = 1 << (id.at() % 64);
         if allow {

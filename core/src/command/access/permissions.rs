@@ -156,7 +156,7 @@ impl Permissions {
     /// Whether its rules allow a command with this first argument.
     pub(super) fn may_run(&self, spec: &Spec, args: &Args<'_>) -> bool {
         if self.has_command(spec) {
-            !self.commands.denies_index(spec, args)
+            !self.commands.denies_first_argument(spec, args)
         } else {
             self.commands.has_first_argument(spec, args)
         }

@@ -327,3 +327,10 @@ fn only_stored_users_and_default_exist() {
     let alone = Users::new([(b"bob".to_vec(), user("on"))].into_iter());
     assert!(alone.open(None) && !alone.open(Some(b"x")), "default is as it was");
 }
+
+#[test]
+fn a_rule_denies_a_command_of_json_for_one_first_argument() {
+    let user = user("~* +@all -json.get|secret");
+    assert_eq!(may(&user, "JSON.GET secret"), Err(Denied::Command));
+    assert_eq!(may(&user, "JSON.GET other"), Ok(()));
+}

@@ -25,7 +25,7 @@ use crate::command::search::finding::{Finding, Report};
 use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
-use crate::command::search::slow::{Allowance, Deferred, LATER};
+use crate::command::search::slow::{Deferred, LATER, StepLimit};
 use crate::command::search::{DROP, FT_SEARCH, INFO, LIST, SEARCH_STEP, define, put_error};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
@@ -198,17 +198,17 @@ impl Inquiry {
     }
 
     /// The commands to send next. There is at least one.
-    pub(crate) fn questions(&self, args: &Args<'_>, quick: Allowance) -> Vec<Question> {
-        let allowance = if self.deferred.has_begun() { Allowance::SLOW } else { quick };
-        self.deferred.unanswered(self.round(args, allowance))
+    pub(crate) fn questions(&self, args: &Args<'_>, quick: StepLimit) -> Vec<Question> {
+        let limit = if self.deferred.has_begun() { StepLimit::SLOW } else { quick };
+        self.deferred.unanswered(self.round(args, limit))
     }
 
-    fn round(&self, args: &Args<'_>, allowance: Allowance) -> Vec<Question> {
-        let allowance = allowance.encode();
+    fn round(&self, args: &Args<'_>, limit: StepLimit) -> Vec<Question> {
+        let limit = limit.encode();
         let step = |partition, plan: &Plan<'_>| {
             let plan = plan.encode();
             let index = args.get(1).unwrap_or_default();
-            let head = [SEARCH_STEP.name.as_bytes(), &allowance, &plan, index];
+            let head = [SEARCH_STEP.name.as_bytes(), &limit, &plan, index];
             let query = args.iter().skip(2).filter(|_| self.id == FT_SEARCH);
             Question::new(partition, &SEARCH_STEP, head.into_iter().chain(query))
         };

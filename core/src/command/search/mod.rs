@@ -3,7 +3,7 @@
 //! * `define`: FT.CREATE and FT.DROPINDEX, as each partition applies them.
 //! * `inquiry`: the rounds in which the engine of a client asks the partitions.
 //! * `step`: what a partition does in a round. `plan` and `finding`: its question and its answer.
-//! * `slow`: the rounds that need more than their allowance of steps.
+//! * `slow`: the rounds that need more than their limit of steps.
 //! * `page` and `info`: the replies of FT.SEARCH and FT.INFO.
 
 mod define;
@@ -18,7 +18,7 @@ mod step;
 use alloc::vec::Vec;
 
 pub(crate) use inquiry::{Inquiry, Next, Question};
-pub(crate) use slow::{Allowance, LATER};
+pub(crate) use slow::{LATER, StepLimit};
 pub(crate) use step::{SEARCH_STEP, index_of_step, is_slow_step};
 
 use crate::command::eventual::{Merging, Reason};

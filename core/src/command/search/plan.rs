@@ -35,9 +35,8 @@ pub(super) enum Plan<'a> {
 }
 
 /// The hits whose contents come with their ranking.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) enum Shown {
-    #[default]
     None,
     Keys(BTreeSet<Vec<u8>>),
     All,

@@ -1,6 +1,6 @@
 //! Slow queries, which must not delay quick ones, nor pile up when their clients leave.
 //!
-//! Each round first has an [`Allowance`] of steps. A partition that needs more replies [`LATER`].
+//! Each round first has a [`StepLimit`]. A partition that needs more replies [`LATER`].
 //! The engine of the client keeps the other replies, and asks that partition again without a limit.
 //! An engine runs one such step at a time, and replies `LATER` to all others.
 //!
@@ -22,7 +22,7 @@ const QUICK_TURNS: u64 = 400;
 
 /// The steps that a partition may take for one question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Allowance(pub(super) u64);
+pub(crate) struct StepLimit(pub(super) u64);
 
 /// The replies to a round so far, once a partition has put its question off.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ pub(super) struct Deferred {
     replies: Vec<Option<Vec<u8>>>,
 }
 
-impl Allowance {
+impl StepLimit {
     /// Only the limit of `driftless_search` applies.
     pub(super) const SLOW: Self = Self(u64::MAX);
 

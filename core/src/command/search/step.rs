@@ -13,12 +13,12 @@ use crate::command::search::finding::Finding;
 use crate::command::search::info::{Description, Failure};
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
-use crate::command::search::{Allowance, FT_SEARCH, LATER, SEARCH_STEPS_AN_ITEM, put_error};
+use crate::command::search::{FT_SEARCH, LATER, SEARCH_STEPS_AN_ITEM, StepLimit, put_error};
 use crate::command::spec::Spec;
 use crate::resp::{Args, Reply};
 use crate::store::{Document, IndexState, SearchIndex, Sorted};
 
-/// `search_step allowance plan index [argument of FT.SEARCH ...]`. Its row is not in the table, so
+/// `search_step limit plan index [argument of FT.SEARCH ...]`. Its row is not in the table, so
 /// only an engine can send it.
 pub(crate) static SEARCH_STEP: Spec = Spec {
     name: "search_step",
@@ -43,11 +43,11 @@ pub(crate) fn index_of_step<'a>(spec: &Spec, args: &Args<'a>) -> Option<&'a [u8]
 
 /// Whether a command is a step that may take seconds.
 pub(crate) fn is_slow_step(spec: &Spec, args: &Args<'_>) -> bool {
-    index_of_step(spec, args).is_some() && Allowance::decode(args.at(1)) == Ok(Allowance::SLOW)
+    index_of_step(spec, args).is_some() && StepLimit::decode(args.at(1)) == Ok(StepLimit::SLOW)
 }
 
 fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let allowance = Allowance::decode(args.at(1)).map_err(|_| MALFORMED)?;
+    let limit = StepLimit::decode(args.at(1)).map_err(|_| MALFORMED)?;
     let plan = Plan::decode(args.at(2)).map_err(|_| MALFORMED)?;
     if matches!(plan, Plan::List) {
         reply.array(view.store.indexes().count());
@@ -73,12 +73,12 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     }
     let whole_turn = (view.reading.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM);
     let in_turn = if matches!(plan, Plan::Page) { whole_turn } else { whole_turn / PART_OF_TURN };
-    let steps = &mut Steps::new(in_turn.min(allowance.0));
+    let steps = &mut Steps::new(in_turn.min(limit.0));
     let start = reply.bytes_len();
     let Err(error) = carry_out(&plan, index, args, view, steps, reply) else { return Ok(()) };
     reply.truncate(start);
     match error {
-        Error::Pause if in_turn < allowance.0 => return Err(Stop::Long),
+        Error::Pause if in_turn < limit.0 => return Err(Stop::Long),
         Error::Pause => reply.raw(LATER),
         Error::Overdue => return Err(Stop::Overdue),
         error => put_error(&error, reply),

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
-use crate::command::{Inquiry, Merge, Question, SearchAllowance, SearchNext as Next, each_reply};
+use crate::command::{Inquiry, Merge, Question, SearchNext as Next, StepLimit, each_reply};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::{Router, refuses_copies};
@@ -217,7 +217,7 @@ impl Search {
         self.has_deleted |= self.inquiry.is_deleting();
         let StoredCommand { ticket, keyspace, proto, .. } = self.command;
         let mut buffer = ArgsBuffer::default();
-        let quick = SearchAllowance::quick(&context.config.limits, context.partitioning);
+        let quick = StepLimit::quick(&context.config.limits, context.partitioning);
         let questions = self.inquiry.questions(&self.command.args(&mut buffer), quick);
         let gather =
             context.sessions.split(ticket, Merge::Concat, proto, questions.len(), Vec::new());
