@@ -2,8 +2,8 @@
 # An image with one static program, without a shell or root. Run these commands in the root of the
 # repository:
 #
-#   docker build -f node/packaging/Dockerfile -t driftless:0.7.0 .
-#   docker run -p 6379:6379 -e DRIFTLESS_PASSWORD=... -v driftless:/data driftless:0.7.0
+#   docker build -f node/packaging/Dockerfile -t driftless:0.8.0 .
+#   docker run -p 6379:6379 -e DRIFTLESS_PASSWORD=... -v driftless:/data driftless:0.8.0
 
 FROM rust:1.95-alpine AS build
 # The allocator is written in C, and the profile-guided build needs llvm-profdata.

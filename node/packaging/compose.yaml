@@ -3,7 +3,7 @@
 name: driftless
 
 x-node: &node
-  image: driftless:0.7.0
+  image: driftless:0.8.0
   # node1 builds the image for all nodes.
   pull_policy: never
   restart: unless-stopped

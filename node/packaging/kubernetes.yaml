@@ -121,7 +121,7 @@ spec:
       containers:
         - name: driftless
           # Built from node/packaging/Dockerfile, which also sets the ports.
-          image: "driftless:0.7.0"
+          image: "driftless:0.8.0"
           env:
             - name: NODE_NUM
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}

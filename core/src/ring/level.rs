@@ -26,6 +26,7 @@ const FEATURES: &[&str] = &[
     "the features of 0.5",
     "the features of 0.6",
     "the features of 0.7",
+    "the features of 0.8",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -69,6 +70,8 @@ impl Level {
     pub const RELEASE_0_6: Self = Self::of("the features of 0.6");
     /// The same for release 0.7.
     pub const RELEASE_0_7: Self = Self::of("the features of 0.7");
+    /// The same for release 0.8.
+    pub const RELEASE_0_8: Self = Self::of("the features of 0.8");
     /// The highest level that the use of a feature brings. Programs rely on that, so it stays.
     pub(crate) const LAST_ON_USE: Self = Self::RELEASE_0_3;
 

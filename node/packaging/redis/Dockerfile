@@ -2,10 +2,10 @@
 # An image that takes the place of the images `redis` and `valkey/valkey`: see docs/containers.md.
 # It has the program of the main image, so build that first. In the root of the repository:
 #
-#   docker build -f node/packaging/Dockerfile -t driftless:0.7.0 .
-#   docker build -t driftless:0.7.0-redis node/packaging/redis
+#   docker build -f node/packaging/Dockerfile -t driftless:0.8.0 .
+#   docker build -t driftless:0.8.0-redis node/packaging/redis
 
-ARG MAIN=driftless:0.7.0
+ARG MAIN=driftless:0.8.0
 FROM ${MAIN} AS main
 
 # Debian has the shells that commands and health checks expect, and setpriv.

@@ -16,9 +16,10 @@ const RELEASE_0_3: Level = Level(12);
 const RELEASE_0_4: Level = Level(13);
 const RELEASE_0_5: Level = Level(14);
 const RELEASE_0_6: Level = Level(15);
+const RELEASE_0_7: Level = Level(16);
 
 /// Seeds at this distance choose the same older nodes, with the same release.
-pub(crate) const SEED_PERIOD: u64 = 10 * 7 * Level::SPOKEN.0 as u64;
+pub(crate) const SEED_PERIOD: u64 = 10 * 7 * RELEASE_0_7.0 as u64;
 
 /// The releases of a run.
 #[derive(Debug)]
@@ -40,7 +41,7 @@ impl Releases {
             3 => RELEASE_0_3,
             4 => RELEASE_0_4,
             8 => RELEASE_0_5,
-            2 | 7 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
+            2 | 7 => Level((options.seed / 5 % u64::from(RELEASE_0_7.0)) as u8),
             // Most upgrades start from the last release.
             _ => RELEASE_0_6,
         };

@@ -19,7 +19,7 @@
     {{- fail "with tls.clientCertificates, Prometheus needs monitoring.clientSecretName" }}
   {{- end }}
   {{- if regexMatch "[:@][^/]*$" .image.repository }}
-    {{- fail "image.repository has a tag or a digest: put that into image.tag, as 0.7.0@sha256:..." }}
+    {{- fail "image.repository has a tag or a digest: put that into image.tag, as 0.8.0@sha256:..." }}
   {{- end }}
   {{- $least := dig "requests" "memory" "" (.resources | default dict) | include "driftless.bytes" | float64 }}
   {{- $most := dig "limits" "memory" "" (.resources | default dict) | include "driftless.bytes" | float64 }}

@@ -19,7 +19,7 @@ use crate::restore;
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
-const NEWEST_FORMAT: u32 = 20;
+const NEWEST_FORMAT: u32 = 21;
 
 /// Compares all nodes, and again after `ring upgrade` and a crash. Returns the running nodes.
 pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) -> Cluster {

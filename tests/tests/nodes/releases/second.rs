@@ -83,5 +83,5 @@ fn a_command_raises_the_level_only_to_its_own_and_the_log_names_it() {
         }
     };
     check_rise(&["DELIFEQ", "lock", "mine"], "DELIFEQ", (10, 12));
-    check_rise(&["RING", "UPGRADE"], "RING UPGRADE", (12, 16));
+    check_rise(&["RING", "UPGRADE"], "RING UPGRADE", (12, 17));
 }

@@ -298,6 +298,7 @@ const RING_ENDS: &[Variant] = &[
     ([14, 14], 14, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
     ([15, 15], 15, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
     ([16, 16], 16, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
+    ([17, 17], 17, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
 /// The bit 8 announces prefixes. The bits 16 and 32 are the marker of a migration. The bit 64
 /// announces the virtual nodes.
