@@ -5,6 +5,7 @@
 mod framing;
 mod json;
 mod lobby;
+mod options;
 mod words;
 
 use std::net::SocketAddr;
@@ -36,6 +37,8 @@ struct Client {
     session: Session,
     peer: SocketAddr,
     hang_up: HangUp,
+    /// Whether it has come to the Redis port, and so may take that for Redis.
+    is_at_mixed_port: bool,
     /// Whether it has sent READONLY, and so accepts reads from a replica.
     reads_replicas: bool,
 }
@@ -67,8 +70,10 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let session = context.local_clients.open(peer.to_string(), local.to_string());
     let mut stream = Draining::new(stream, unread).watched_by(&context.status.early_clients);
     let meter = Meter::new(&context.runtime_settings.memory, peer);
+    let is_at_mixed_port = context.settings.lines_at.is_none_or(|at| at.port() != local.port());
+    let hang_up = stream.hang_up();
     let client =
-        Client { context, session, peer, hang_up: stream.hang_up(), reads_replicas: false };
+        Client { context, session, peer, hang_up, is_at_mixed_port, reads_replicas: false };
     if meter.unless_evicted(answer_lines(client, &mut stream, &meter)).await.is_some() {
         drop((meter, place));
         net::linger(stream).await;

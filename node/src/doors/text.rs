@@ -60,7 +60,7 @@ pub(super) fn span(seconds: f64) -> Option<Duration> {
     fits.then(|| Duration::from_secs_f64(seconds).max(Duration::from_millis(1)))
 }
 
-fn is_json(text: &str) -> bool {
+pub(super) fn is_json(text: &str) -> bool {
     serde_json::from_str::<&RawValue>(text).is_ok()
 }
 

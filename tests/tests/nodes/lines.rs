@@ -69,6 +69,35 @@ fn the_examples_get_the_documented_answers() {
     invalid_lines_are_refused(&cluster);
 }
 
+#[test]
+fn a_write_with_options_of_redis_never_succeeds_without_them() {
+    let cluster = Cluster::start(1, &["--mixed-port"]);
+    let mut client = Client::new(cluster.address(0));
+    for line in [
+        "SET lock a NX EX 30",
+        "set lock a px 30000",
+        "SET lock 'a b' XX",
+        r#"SET lock {"owner": "a"} NX"#,
+        "SET lock a GET",
+        "SET lock b IFEQ a",
+        r#"{"command":"SET","key":"lock","value":"a","nx":true,"ttl":30}"#,
+        r#"{"command":"SET","key":"lock","value":"a","EX":30}"#,
+        r#"{"command":"EXPIRE","key":"lock","ttl":30,"gt":true}"#,
+    ] {
+        let answer = client.ask(line);
+        assert!(answer["message"].as_str().is_some_and(|it| it.contains("args")), "{answer}");
+        assert_eq!(client.ask("GET lock")["status"], "ERROR", "{line}");
+    }
+    for value in ["nx", "get my ex back", r#""a NX EX 30""#, r#"{"note": "a NX b"}"#] {
+        assert_eq!(client.ask(&format!("SET text {value}"))["status"], "OK", "{value}");
+        let stored = serde_json::from_str(value).unwrap_or_else(|_| json!(value));
+        assert_eq!(client.ask("GET text")["value"], stored);
+    }
+    let lock = r#"{"command":"SET","key":"lock","value":"a","args":["NX","EX",30]}"#;
+    let results = [(); 2].map(|()| client.ask(lock)["result"].clone());
+    assert_eq!(results, [json!("OK"), Value::Null]);
+}
+
 fn collections_are_json(cluster: &Cluster, client: &mut Client) {
     let redis = redis::Client::open(cluster.url(1)).expect("the address is well formed");
     let mut redis = redis.get_connection().expect("the node takes connections");

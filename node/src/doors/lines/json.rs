@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 
 use super::super::text;
 use super::super::value::{self, Found};
-use super::{Access, Client, Reply, explain};
+use super::{Access, Client, Reply, explain, options};
 use crate::answer::bytes_to_json;
 use crate::local_client::{CommandError, Expiry, Login, Session};
 use crate::status;
@@ -74,6 +74,10 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
             Ok(bound) => success(node, json!({"max_staleness_ms": bound})),
             Err(failure) => error(node, None, &explain(&failure)),
         },
+        "SET" | "DELETE" | "EXPIRE" if let Some(option) = options::in_fields(line) => {
+            let text = format!("{command} has no field {option}: put the options of Redis in args");
+            error(node, request.key.as_deref(), &text)
+        }
         "GET" | "SET" | "DELETE" | "EXPIRE" if !is_batch => match &request.key {
             Some(key) => on_key(client, &command, key, &request).await,
             None => error(node, None, "Key is required"),

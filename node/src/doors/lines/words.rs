@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::text;
 use super::super::value::{self, Found};
-use super::{Access, Client, Reply, explain};
+use super::{Access, Client, Reply, explain, options};
 use crate::local_client::{CommandError, Expiry, Login};
 
 pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
@@ -27,7 +27,13 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
         ("AUTH", password, "") if !password.is_empty() => authenticate(client, "", password).await,
         ("AUTH", user, password) if !user.is_empty() => authenticate(client, user, password).await,
         ("SET", key, value) if !key.is_empty() && !value.is_empty() => {
-            on_key(client, key, KeyCommand::Set(value)).await
+            match client.is_at_mixed_port.then(|| options::in_value(value)).flatten() {
+                Some(option) => error(&format!(
+                    "SET takes no options here, so {option} would be part of the value: use a Redis \
+                     client or a JSON request with args, or put the value in double quotes"
+                )),
+                None => on_key(client, key, KeyCommand::Set(value)).await,
+            }
         }
         ("GET", key, "") if !key.is_empty() => on_key(client, key, KeyCommand::Get).await,
         ("DELETE", key, "") if !key.is_empty() => on_key(client, key, KeyCommand::Delete).await,
