@@ -71,6 +71,9 @@ pub(super) struct Meter {
     event: (Option<Resource>, Instant),
     /// See [`Engine::is_spared`].
     is_spared: bool,
+    /// Whether no key may be evicted, whatever the policy is. That is what `maxmemory 0` means to
+    /// the users of `redis-server`.
+    keeps_all_keys: bool,
 }
 
 #[derive(Debug)]
@@ -104,6 +107,7 @@ impl Default for Meter {
             told,
             event,
             is_spared: false,
+            keeps_all_keys: false,
         }
     }
 }
@@ -187,6 +191,8 @@ impl Engine {
         let context = &mut shared.context(out);
         let was_tight = context.peers.rooms.is_tight();
         meter.next = context.now.mono.plus(MEASURE_EVERY);
+        meter.keeps_all_keys =
+            clients.settings.is_standalone() && clients.settings.number("maxmemory") == 0;
         let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
         let replicas = held * u64::from(context.config.engines);
         let spare = meter.capacity.map_or(u64::MAX, |it| it.memory) / SPARE_PART / replicas;
@@ -339,6 +345,9 @@ impl Meter {
         }
         if now < self.settles_at && context.config.engines > 1 {
             self.usage.evictable = EVICTION_PAUSED;
+        }
+        if self.keeps_all_keys {
+            self.usage.evictable = 0;
         }
         let room = Occupancy::new(capacity, self.usage);
         self.most_growth = room.tolerance().clamp(1, GROWTH_BETWEEN_REPORTS);

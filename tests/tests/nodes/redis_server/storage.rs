@@ -41,6 +41,24 @@ fn a_server_that_stores_nothing_starts_with_its_last_save() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn maxmemory_zero_evicts_no_key_whatever_the_policy_is() {
+    let dir = Dir::new();
+    let program = driftless_tests::cluster::binary();
+    let script = crate::ulimit::script(program, "-m 196608", "tight-redis-server");
+    let mut limited = std::process::Command::new(script);
+    limited.arg("redis-server");
+    let server = dir.spawn_by(limited, "--save \"\" --maxmemory-policy allkeys-lfu").ready();
+    let set = |key: usize| server.ask(&format!("setrange {key} 999999 x"));
+    let stored = (0..100).take_while(|key| set(*key) == "1000000").count();
+    assert_eq!(set(stored), "OOM");
+    assert_eq!(server.ask("dbsize"), stored.to_string());
+    assert!(server.ask("object freq 0").parse::<u8>().is_ok());
+    assert_eq!(server.ask("config set maxmemory 30mb"), "OK");
+    until("a limit evicts", || (set(stored) == "1000000").then_some(()));
+}
+
+#[test]
 fn a_failed_save_cancels_the_shutdown() {
     let dir = Dir::new();
     let server = dir.start(NOTHING);
