@@ -236,6 +236,11 @@ impl Occupancy {
         self.disk / DATA_PART
     }
 
+    /// The free bytes that keep the keys below that limit, and leave room for their next snapshots.
+    pub fn needed_free_disk(&self) -> u64 {
+        (self.used.data * DATA_PART).saturating_sub(self.used.files()).max(self.used.data)
+    }
+
     /// The memory limit at which eviction leaves this many bytes of keys.
     pub fn limit_that_keeps(keys: u64) -> u64 {
         keys.saturating_add(keys / (HEADROOM_PART - 1))

@@ -31,23 +31,46 @@ pub trait Host: Debug + Send + Sync {
     /// Learns that clients are admitted.
     fn announce(&self);
 
-    /// Writes a dump, on a thread of its own.
-    fn save(&self, node: &dyn Running, occasion: Occasion) -> io::Result<()>;
+    /// The save that an occasion calls for, if any.
+    fn plan(&self, occasion: Occasion) -> Option<Save>;
 
-    /// Whether SIGTERM and SIGINT act as SHUTDOWN SAVE.
-    fn saves_on_signal(&self) -> bool;
+    /// Carries it out, on a thread of its own.
+    fn save(&self, node: &dyn Running, save: Save) -> io::Result<()>;
 
     /// Learns that the node stops.
     fn announce_stop(&self);
 }
 
-/// Why a dump is written.
+/// Why the files of Redis may have to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
     /// SAVE or BGSAVE.
     Request,
-    /// The node stops afterwards, so it must acknowledge no later write.
-    Stop,
+    /// A look at the save rules.
+    Rules {
+        /// Seconds since the last save, or since the start.
+        seconds: u64,
+        /// Writes since then.
+        changes: u64,
+    },
+    /// SHUTDOWN.
+    Shutdown {
+        /// Whether its options and the save rules call for a dump.
+        dump: bool,
+    },
+    /// SIGTERM or SIGINT.
+    Signal,
+}
+
+/// The files of Redis that get the keys of one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Save {
+    /// `dbfilename`.
+    pub dump: bool,
+    /// The append-only files.
+    pub aof: bool,
+    /// Whether the node stops afterwards, and so must acknowledge no later write.
+    pub is_final: bool,
 }
 
 /// A node whose engine runs.
@@ -57,6 +80,9 @@ pub trait Running: Debug + Send + Sync {
 
     /// The memory that keys may take without `maxmemory`.
     fn derived_maxmemory(&self) -> u64;
+
+    /// The free bytes on its volume without which the node would refuse writes.
+    fn needed_disk(&self) -> u64;
 
     /// Notes how much of a file is loaded, for the clients that wait.
     fn note_progress(&self, read_bytes: u64, all_bytes: u64);

@@ -185,6 +185,8 @@ pub struct ReplicaFacts {
     pub applied: u64,
     /// Index of the last entry in its log.
     pub last: u64,
+    /// The version of the last change of a key.
+    pub last_change: u64,
     /// Its keys.
     pub keys: u64,
     /// Its keys, by [`store::Kind`]. Those of modules have no kind.
@@ -549,6 +551,7 @@ fn facts_of(engine: &Engine, partition: PartitionId, node: NodeId) -> PartitionF
         commit: view.commit.0,
         applied: view.applied.0,
         last: view.last.0,
+        last_change: view.store().changes().last().0,
         keys: keys.all,
         keys_by_type: keys.by_type,
         expiring: keys.expiring,

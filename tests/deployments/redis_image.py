@@ -78,10 +78,10 @@ def the_image_for_redis_drops_root_and_keeps_the_keys(program: Path, store: Path
     # An operator has copied this file as root.
     (second / "dump.rdb").write_bytes((first / "dump.rdb").read_bytes())
     (second / "dump.rdb").chmod(0o600)
-    for volume, wanted in [(first, "later"), (second, "saved")]:
+    for volume in (first, second):
         with serving(image, Service(volume)) as container:
             value = container.execute("redis-cli get a")
-            expect(value == wanted, f"the key has {value!r}, and not {wanted!r}")
+            expect(value == "later", f"the key has {value!r}, and not its last value")
 
 
 def the_image_for_redis_is_as_open_as_its_command_says(program: Path, store: Path) -> None:

@@ -40,10 +40,21 @@ pub struct ExtraOutputs {
     /// The latest flush that a consensus replica has applied. No disk work of an earlier turn has
     /// removed a file that it takes to undo it.
     pub flush: Option<AppliedFlush>,
-    /// Whether the client behind [`Outputs::shutdown`](crate::Outputs::shutdown) has said SAVE,
-    /// at a [`STANDALONE`] node. If the driver reports that this backup has failed, the client gets
-    /// the error.
-    pub saves_at_shutdown: bool,
+    /// What the client behind [`Outputs::shutdown`](crate::Outputs::shutdown) expects of a
+    /// [`STANDALONE`] node.
+    pub final_save: FinalSave,
+}
+
+/// Whether a node writes a dump before it obeys SHUTDOWN.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FinalSave {
+    /// The client has said NOSAVE, or there are no save rules.
+    #[default]
+    Skipped,
+    /// The client has said FORCE: the node stops even if the save fails.
+    Tried,
+    /// If the driver reports that the save has failed, the client gets the error.
+    Required,
 }
 
 /// A FLUSHALL or FLUSHDB that a replica has applied, perhaps again after a restart.
@@ -75,6 +86,6 @@ impl ExtraOutputs {
         self.rdb_files.clear();
         self.read = None;
         self.flush = None;
-        self.saves_at_shutdown = false;
+        self.final_save = FinalSave::Skipped;
     }
 }

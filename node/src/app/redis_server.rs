@@ -3,6 +3,7 @@
 //! **Invariant: it is never more open than Redis with the same line, and starts with at least the
 //! keys that Redis would load.** A line for which that cannot hold ends the start.
 
+mod aof;
 mod config;
 mod daemon;
 mod directives;
@@ -15,6 +16,7 @@ mod loader;
 mod process;
 mod reader;
 mod redis_files;
+mod schedule;
 mod scratch;
 mod settings;
 mod title;
@@ -106,7 +108,7 @@ fn start(words: &[OsString], parent: &mut Option<Parent>) -> Result<(), Failure>
 }
 
 async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Result<(), Failure> {
-    let stop = signals::of_node()?;
+    let signal = signals::first_to_stop()?;
     let mut listeners = Listeners::of_ports(&config)?;
     let files = RedisFiles::of(&config)?;
     let folder = if config.is_durable() {
@@ -131,14 +133,17 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
         let scratch = Scratch::new(&files.dir);
         let storage = Storage::Volatile(scratch.clone(), Box::new(settings.clone()));
         let host = Arc::new(RedisHost::new(config, users, files, storage, kinds));
-        let ended = Box::pin(standalone::run(settings, extras, scratch, sockets, host, stop)).await;
+        let stop = host.await_signal(signal);
+        let ended =
+            Box::pin(standalone::run(settings, extras, scratch, sockets, host.clone(), stop)).await;
         return ended.map_err(settings::by_directive);
     };
     let host =
         Arc::new(RedisHost::new(config, users, files, Storage::Durable(Box::new(folder)), kinds));
     let claim = Claim::new(&settings).with_any_engines(offline::set_engines);
+    let stop = host.await_signal(signal);
     let ended =
         Box::pin(standalone::run(settings, extras, claim, sockets, host.clone(), stop)).await;
     host.close();
-    ended.map_err(settings::by_directive)
+    ended.map_err(|error| host.explain(error))
 }

@@ -16,6 +16,15 @@ const HARMLESS: [Signal; 4] = [Signal::HUP, Signal::USR1, Signal::USR2, Signal::
 /// Installs the handlers of a node. The future returns after the first signal to stop, even if that
 /// has come before its first poll.
 pub(super) fn of_node() -> io::Result<impl Future<Output = io::Result<()>>> {
+    let signal = first_to_stop()?;
+    Ok(async move {
+        signal.await;
+        Ok(())
+    })
+}
+
+/// The same, with that signal.
+pub(super) fn first_to_stop() -> io::Result<impl Future<Output = Signal>> {
     for harmless in HARMLESS {
         // The handler stays when its stream is dropped.
         drop(signal(SignalKind::from_raw(harmless.as_raw()))?);
@@ -25,8 +34,8 @@ pub(super) fn of_node() -> io::Result<impl Future<Output = io::Result<()>>> {
     Ok(async move {
         tokio::select! {
             biased;
-            _ = interrupt.recv() => Ok(()),
-            _ = terminate.recv() => Ok(()),
+            _ = interrupt.recv() => Signal::INT,
+            _ = terminate.recv() => Signal::TERM,
         }
     })
 }

@@ -550,9 +550,7 @@ impl Driver {
         }
         self.clients.threads.wake();
         if let Some(now) = self.out.shutdown.take() {
-            if self.engine.extra_outputs().saves_at_shutdown {
-                self.status.backups.wish_at_shutdown();
-            }
+            self.status.backups.wish_at_shutdown(self.engine.extra_outputs().final_save);
             // One is enough: if the channel is full, it holds one already.
             let _ = self.shutdown.try_send(now);
         }

@@ -1,5 +1,6 @@
 //! A standalone node, from start to stop. No other node can reach it, so it waits for none.
 
+mod changes;
 mod entrance;
 mod handle;
 mod saves;
@@ -9,6 +10,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use driftless_core::extra::FinalSave;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -72,27 +74,27 @@ pub async fn run(
             return Ok(());
         };
         prepared?;
-        let saver = Saver::start(handle.clone());
+        let saver = Saver::start(handle.clone()).await;
         node.status.start.note_serving();
         lobby.admit(node.context(gossip.seeds.clone()), &node.inboxes);
         node.status.loading.end();
         host.announce();
         loop {
-            tokio::select! {
+            let wish = tokio::select! {
                 biased;
                 signal = &mut stop => {
                     signal.map_err(NodeError::system("waiting for a signal"))?;
-                    if host.saves_on_signal() {
-                        saver.save(Occasion::Stop).await.map_err(NodeError::system("saving"))?;
-                    }
-                    return Ok(());
+                    None
                 }
-                Some(_) = requested.recv() => (),
-            }
-            let saves = node.status.backups.take_wish_at_shutdown();
+                Some(_) = requested.recv() => Some(node.status.backups.final_save()),
+            };
+            let occasion = wish.map_or(Occasion::Signal, |wish| Occasion::Shutdown {
+                dump: wish != FinalSave::Skipped,
+            });
+            let saved = saver.save_for(occasion).await;
             // As in Redis, a failed save cancels the SHUTDOWN.
-            if !saves || saver.save(Occasion::Stop).await.is_ok() {
-                return Ok(());
+            if saved.is_ok() || wish != Some(FinalSave::Required) {
+                return saved.map_err(NodeError::system("saving"));
             }
         }
     };

@@ -1,9 +1,9 @@
 //! The backups that this node writes.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use driftless_core::command::connection::Saves;
+use driftless_core::extra::FinalSave;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
@@ -19,7 +19,7 @@ pub struct Backups {
     listing: Mutex<Option<BackupListing>>,
     /// Notified when a client asks for a backup.
     pub wanted: Notify,
-    is_wanted_at_shutdown: AtomicBool,
+    final_save: Mutex<FinalSave>,
 }
 
 /// A complete backup in the folder.
@@ -67,15 +67,15 @@ impl Backups {
         *lock(&self.state) = Some((saves, last));
     }
 
-    /// Notes that a client has sent SHUTDOWN SAVE.
-    pub(crate) fn wish_at_shutdown(&self) {
-        self.is_wanted_at_shutdown.store(true, Ordering::Relaxed);
+    /// Notes what a client has asked for by SHUTDOWN.
+    pub(crate) fn wish_at_shutdown(&self, save: FinalSave) {
+        *lock(&self.final_save) = save;
     }
 
-    /// Whether one has, since the last call.
+    /// The latest such wish.
     #[cfg(not(madsim))]
-    pub(crate) fn take_wish_at_shutdown(&self) -> bool {
-        self.is_wanted_at_shutdown.swap(false, Ordering::Relaxed)
+    pub(crate) fn final_save(&self) -> FinalSave {
+        *lock(&self.final_save)
     }
 
     /// The facts for operators, if the node has a folder for backups.

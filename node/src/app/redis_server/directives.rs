@@ -2,6 +2,7 @@
 
 use driftless_core::room::Policy;
 
+use super::schedule::USUAL_RULES;
 use Form::{Bytes, Choice, Number, Text, Words};
 use Use::{Idle, Own, Refused, Setting};
 
@@ -88,7 +89,7 @@ static ROWS: &[Row] = &[
     row("io-threads", Number(1, 128), Own("1")),
     // Data.
     row("dir", Text, Own(".")),
-    row("save", Words, Own("3600 1 300 100 60 10000")),
+    row("save", Words, Own(USUAL_RULES)),
     row("dbfilename", Text, Own("dump.rdb")),
     row("appendonly", YES_NO, Own("no")),
     row("appendfsync", Choice(&["always", "everysec", "no"]), Own("everysec")),

@@ -1,4 +1,4 @@
-//! Writes `dbfilename` for SAVE and BGSAVE.
+//! Writes the keys of one moment into `dbfilename`.
 //!
 //! **Invariant: a dump that Redis has written is never replaced before it has a second name.**
 
@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use driftless::backup::{Form, Format, Moment, Writer};
-use driftless::{clock, usage};
+use driftless::clock;
 use driftless_core::rdb::Version;
 
 use super::identity::Identity;
@@ -17,8 +17,6 @@ use crate::app::resp::Connection;
 
 /// Pages that are asked for at once.
 const PAGES_AHEAD: usize = 8;
-/// A dump leaves this much of the volume to the log of the node.
-const SPARE_BYTES: u64 = 8 << 20;
 /// The first field of an RDB file of Driftless, behind the magic word and the version.
 const OWN_FIELD: &[u8] = b"\xfa\x09driftless";
 const HEADER_BYTES: usize = 9;
@@ -36,16 +34,21 @@ pub(super) struct TempDump {
 }
 
 impl TempDump {
-    /// Writes the keys of this moment.
-    pub(super) fn write(files: &RedisFiles, node: &mut Connection) -> io::Result<Self> {
-        if files.names.dbfilename.is_empty() {
-            return Err(io::Error::other("dbfilename is empty"));
-        }
+    /// Writes the keys of this moment, for as long as `check_room` allows that.
+    pub(super) fn write(
+        files: &RedisFiles,
+        node: &mut Connection,
+        check_room: impl Fn() -> io::Result<()>,
+    ) -> io::Result<Self> {
         let name = format!("{}{}", prefix(files), std::process::id());
         let mut draft =
             Self { path: files.dir.join(name), target: files.dump(), needs: USUAL_VERSION };
-        draft.needs = draft.fill(&files.dir, node).map_err(at(&draft.target))?;
+        draft.needs = draft.fill(node, check_room).map_err(at(&draft.target))?;
         Ok(draft)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// That which it will have under its name.
@@ -56,7 +59,10 @@ impl TempDump {
     /// Warns if the Redis that has run here could not load it. It must be published.
     pub(super) fn warn_if_too_new(&self, files: &RedisFiles) {
         let aside = self.target.with_added_extension(ASIDE);
-        let mut of_redis = [aside].into_iter().chain(files.aof_parts().unwrap_or_default());
+        let single = files.dir.join(&files.names.appendfilename).with_added_extension(ASIDE);
+        let parts = fs::read_dir(files.aof_folder().with_added_extension(ASIDE));
+        let parts = parts.into_iter().flatten().flatten().map(|entry| entry.path());
+        let mut of_redis = [aside, single].into_iter().chain(parts);
         if self.needs <= of_redis.find_map(|it| version_of(&it)).unwrap_or(USUAL_VERSION) {
             return;
         }
@@ -75,27 +81,30 @@ impl TempDump {
         digest(std::slice::from_ref(&self.path))
     }
 
-    /// Gives it its name, with these permissions.
-    pub(super) fn publish(&self, mode: u32) -> io::Result<()> {
+    /// Gives it its name, with these permissions. `is_unread`: whether the present dump has keys
+    /// that the node has never loaded.
+    pub(super) fn publish(&self, mode: u32, is_unread: bool) -> io::Result<()> {
         let publish = || {
             fs::set_permissions(&self.path, Permissions::from_mode(mode))?;
-            keep_aside(&self.target)?;
+            keep_aside(&self.target, is_unread)?;
             fs::rename(&self.path, &self.target)?;
             File::open(self.target.with_file_name("."))?.sync_all()
         };
         publish().map_err(at(&self.target))
     }
 
-    fn fill(&self, dir: &Path, node: &mut Connection) -> io::Result<Version> {
+    fn fill(
+        &self,
+        node: &mut Connection,
+        check_room: impl Fn() -> io::Result<()>,
+    ) -> io::Result<Version> {
         let format = Format { form: Form::Rdb, compressed: false };
         let mut writer = Writer::create(&self.path, format, clock::wall().0)?;
         // Any worker that polls would otherwise bar the way back to Redis 7.0.
         writer.omit_active_times();
         let mut moment = Moment::begin(node.call(&Moment::BEGIN)?, &mut writer)?;
         node.repeat(&Moment::NEXT, PAGES_AHEAD, |page| {
-            if usage::volume(dir).is_some_and(|volume| volume.free < SPARE_BYTES) {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
+            check_room()?;
             moment.take(page, &mut writer)
         })?;
         let needs = writer.needs();
@@ -141,18 +150,24 @@ fn version_of(path: &Path) -> Option<Version> {
 }
 
 /// Gives a dump of Redis a name that no file has yet.
-fn keep_aside(dump: &Path) -> io::Result<()> {
-    if !dump.try_exists()? || is_own(dump)? {
+fn keep_aside(dump: &Path, is_unread: bool) -> io::Result<()> {
+    if !dump.try_exists()? || (!is_unread && is_own(dump)?) {
         return Ok(());
     }
-    let mut aside = dump.with_added_extension(ASIDE);
-    let mut number = 1;
-    while aside.symlink_metadata().is_ok() {
-        number += 1;
-        aside = dump.with_added_extension(format!("{ASIDE}-{number}"));
-    }
+    let aside = vacant_aside(dump);
     // Not every file system has links.
     fs::hard_link(dump, &aside).or_else(|_| fs::rename(dump, &aside))?;
     tracing::info!("keeps the dump of Redis as {}", aside.display());
     Ok(())
+}
+
+/// A path that no file has yet, for something that Redis has written.
+pub(super) fn vacant_aside(original: &Path) -> PathBuf {
+    let mut aside = original.with_added_extension(ASIDE);
+    let mut number = 1;
+    while aside.symlink_metadata().is_ok() {
+        number += 1;
+        aside = original.with_added_extension(format!("{ASIDE}-{number}"));
+    }
+    aside
 }

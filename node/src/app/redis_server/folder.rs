@@ -11,12 +11,15 @@ use driftless::NodeError;
 use driftless::disk::{RECORD_FILE, create_directory, private_draft};
 use serde::{Deserialize, Serialize};
 
-use super::dump;
-use super::identity::{Identity, Stayed};
+use super::aof::TempAof;
+use super::dump::{self, TempDump};
+use super::identity::{ChangeTimes, Identity, Stayed};
 use super::redis_files::{Names, RedisFiles, Source, at};
 
 /// The name of the folder for the usual names of files, and the beginning of all others.
 const USUAL: &str = "driftless";
+/// What the data directory of every node has.
+const OF_NODE: [&str; 2] = ["node.toml", "engine-0"];
 
 /// A folder that this process has locked. Dropping an incomplete one removes it.
 #[derive(Debug)]
@@ -38,6 +41,8 @@ struct Record {
     names: Names,
     #[serde(flatten)]
     known: Known,
+    #[serde(default)]
+    change_times: ChangeTimes,
 }
 
 /// The digests of the files whose keys the folder has, or has had.
@@ -47,6 +52,12 @@ pub(super) struct Known {
     /// There are two while one dump replaces another.
     dumps: Vec<String>,
     aof: Option<String>,
+    /// Those that are about to replace it.
+    #[serde(default)]
+    next_aofs: Vec<String>,
+    /// Whether this server has written `aof`.
+    #[serde(default)]
+    is_own_aof: bool,
     /// A dump that was left unread because of `appendonly yes`.
     unread_dump: Option<String>,
     #[serde(default)]
@@ -94,7 +105,7 @@ impl Known {
         Ok(if appendonly && aof.is_none() {
             Self { unread_dump: dump, stayed, ..Self::default() }
         } else {
-            Self { dumps: Vec::from_iter(dump), aof, unread_dump: None, stayed }
+            Self { dumps: Vec::from_iter(dump), aof, stayed, ..Self::default() }
         })
     }
 
@@ -104,8 +115,8 @@ impl Known {
         Ok(Self {
             dumps,
             aof: files.digest_of_aof()?,
-            unread_dump: None,
             stayed: Stayed::now(files),
+            ..Self::default()
         })
     }
 }
@@ -128,6 +139,7 @@ impl Folder {
         let record = Record { folder: name_of(&path), ..Record::read(&path)?.unwrap_or_default() };
         let mut folder = Self { path, record, _lock: lock };
         if folder.record.complete {
+            folder.check_own_files(files)?;
             folder.check_files(files)?;
         } else {
             folder.record.names = files.names.clone();
@@ -218,28 +230,81 @@ impl Folder {
         sync_tree(&self.path).map_err(at(&self.path))
     }
 
-    /// Notes the names of this run.
-    pub(super) fn rename(&mut self, names: &Names) -> io::Result<()> {
-        self.change(|record| record.names = names.clone())
+    /// Notes the names of this run, and the state of their files.
+    pub(super) fn note_run(&mut self, files: &RedisFiles) -> io::Result<()> {
+        let times = ChangeTimes::now(files, &self.path);
+        self.change(|record| {
+            record.names = files.names.clone();
+            record.change_times = times;
+        })
     }
 
-    /// Runs `replace`, which puts this dump in the place of the present one.
+    /// Puts a dump with this digest in the place of the present one.
     pub(super) fn replace_dump(
         &mut self,
-        digest: &str,
-        identity: Identity,
-        replace: impl FnOnce() -> io::Result<()>,
+        files: &RedisFiles,
+        (draft, digest): (&TempDump, String),
+        mode: u32,
     ) -> io::Result<()> {
-        self.change(|record| {
-            record.known.dumps.push(digest.to_owned());
-            record.known.stayed.dumps.push(identity.clone());
-        })?;
-        replace()?;
+        let identity = draft.identity()?;
+        let mut either = self.record.known.clone();
+        either.dumps.push(digest.clone());
+        either.stayed.dumps.push(identity.clone());
         // An older dump that returns has been put there on purpose.
-        self.change(|record| {
-            record.known.dumps = vec![digest.to_owned()];
-            record.known.stayed.dumps = vec![identity];
-        })
+        let mut new = Known { dumps: vec![digest], ..either.clone() };
+        new.stayed.dumps = vec![identity];
+        let is_unread = new.unread_dump.take().is_some();
+        self.replace(files, either, new, || draft.publish(mode, is_unread))
+    }
+
+    /// The same for the append-only files, with their [marks](TempAof::marks).
+    pub(super) fn replace_aof(
+        &mut self,
+        files: &RedisFiles,
+        draft: &mut TempAof,
+        (digest, identities): (String, Vec<Identity>),
+    ) -> io::Result<()> {
+        let mut either = self.record.known.clone();
+        let are_own = either.is_own_aof && either.stayed.has_aof_of(&Stayed::now(files));
+        either.next_aofs.push(digest.clone());
+        either.stayed.aof.extend_from_slice(&identities);
+        let mut new =
+            Known { aof: Some(digest), next_aofs: Vec::new(), is_own_aof: true, ..either.clone() };
+        new.stayed.aof = identities;
+        self.replace(files, either, new, || draft.publish(files, are_own))
+    }
+
+    /// While `publish` runs, the record knows the files of `either` side. So a kill at any step
+    /// leaves known files.
+    fn replace(
+        &mut self,
+        files: &RedisFiles,
+        either: Known,
+        new: Known,
+        publish: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let old = self.record.known.clone();
+        let before = Stayed::now(files);
+        self.change(|record| record.known = either)?;
+        let published = publish();
+        let times = ChangeTimes::now(files, &self.path);
+        let noted = self.change(|record| {
+            record.change_times = times;
+            if published.is_ok() {
+                record.known = new;
+            } else if Stayed::now(files) == before {
+                record.known = old;
+            }
+        });
+        published.and(noted)
+    }
+
+    /// Refuses a folder with only a record. It would start empty, and then save that.
+    fn check_own_files(&self, files: &RedisFiles) -> io::Result<()> {
+        match OF_NODE.iter().find(|name| !self.path.join(name).exists()) {
+            Some(name) => Err(torn(&self.path, files, &format!("{name} is missing"))),
+            None => Ok(()),
+        }
     }
 
     /// Refuses files of Redis that may be meant to be loaded, and notes which ones lie there.
@@ -264,16 +329,22 @@ impl Folder {
         is_copy: bool,
     ) -> io::Result<Vec<(PathBuf, Doubt)>> {
         let known = &self.record.known;
+        let is_overwritten =
+            |file: &Path| self.record.change_times.is_overwritten(file, &self.path);
         let mut doubts = Vec::new();
         if now.aof.is_some() {
-            let has_stayed = (!is_copy).then(|| known.stayed.has_aof_of(&now.stayed));
-            let doubt = Doubt::of(now.aof == known.aof, has_stayed);
+            let is_known =
+                now.aof == known.aof || now.aof.iter().any(|it| known.next_aofs.contains(it));
+            let is_overwritten = files.aof_parts()?.iter().any(|it| is_overwritten(it));
+            let has_stayed = known.stayed.has_aof_of(&now.stayed) && !is_overwritten;
+            let doubt = Doubt::of(is_known, (!is_copy).then_some(has_stayed));
             doubts.extend(files.aof()?.zip(doubt));
         }
         let Some(dump) = now.dumps.first().or(now.unread_dump.as_ref()) else { return Ok(doubts) };
         let is_known = known.dumps.contains(dump);
         let is_unread = known.unread_dump.as_ref() == Some(dump);
-        let has_stayed = (!is_copy).then(|| known.stayed.has_dump_of(&now.stayed));
+        let has_stayed = known.stayed.has_dump_of(&now.stayed) && !is_overwritten(&files.dump());
+        let has_stayed = (!is_copy).then_some(has_stayed);
         let doubt = if files.names.appendonly {
             // Redis would not load this dump, so it only shows whether Redis has run here.
             let is_void = is_known || is_unread || has_stayed == Some(true);
@@ -365,13 +436,28 @@ impl Record {
                 io::Error::other(format!("{}: {}", path.display(), error.message()))
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let is_of_node =
-                    ["node.toml", "engine-0"].iter().any(|it| folder.join(it).exists());
+                let is_of_node = OF_NODE.iter().any(|it| folder.join(it).exists());
                 Ok(is_of_node.then(|| Self { complete: true, ..Self::default() }))
             }
             Err(error) => Err(at(&path)(error)),
         }
     }
+}
+
+/// The error for a folder whose own files do not fit together.
+pub(super) fn torn(folder: &Path, files: &RedisFiles, problem: &str) -> io::Error {
+    let own = folder.display();
+    let with_redis = match files.source() {
+        Ok(Some(Source::Dump(file) | Source::Aof(file))) => {
+            format!("To go on with the keys of {}, which may be older", file.display())
+        }
+        _ => "To start empty, or with a backup that you put here".to_owned(),
+    };
+    io::Error::other(format!(
+        "{own} is torn or damaged, as in a copy of a running server ({problem}). {with_redis}, \
+         move {own} away. To go on with what is left of that folder, run `driftless serve \
+         --accept-loss --data-dir {own}` until it is ready, and stop it"
+    ))
 }
 
 /// Keeps `serve` from a folder that has only some of the keys of Redis. The next start of

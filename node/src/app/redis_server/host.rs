@@ -5,26 +5,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::{io, thread};
 
-use driftless::log;
 use driftless::settings::Settings;
-use driftless::standalone::{Host, Occasion, Running};
+use driftless::standalone::{Host, Occasion, Running, Save};
+use driftless::{NodeError, log, usage};
 use driftless_core::extra::STANDALONE;
 use rustix::fs::Mode;
-use rustix::process::umask;
+use rustix::process::{Signal, umask};
 
+use super::aof::TempAof;
 use super::config::Config;
 use super::dump::{self, TempDump};
-use super::folder::{Folder, Known};
+use super::folder::{self, Folder, Known};
 use super::redis_files::RedisFiles;
+use super::schedule::Schedule;
 use super::scratch::Scratch;
 use super::users::Users;
-use super::{loader, process};
+use super::{loader, process, settings};
+use crate::app::Failure;
 use crate::app::resp::{Answer, Connection};
 use crate::app::secure::Link;
 
 const EVENTS: &str = "notify-keyspace-events";
 /// Milliseconds for which a save before a stop may keep writers waiting: a day.
 const LONGEST_PAUSE: &str = "86400000";
+/// A save leaves at least this much of the volume to the log of the node.
+const SPARE_BYTES: u64 = 8 << 20;
 
 /// Where writes go.
 #[derive(Debug)]
@@ -40,6 +45,7 @@ pub(super) struct RedisHost {
     users: Users,
     files: RedisFiles,
     storage: Mutex<Storage>,
+    schedule: Mutex<Schedule>,
     /// The kinds of its sockets.
     kinds: Vec<&'static str>,
     is_protected: AtomicBool,
@@ -69,6 +75,7 @@ impl RedisHost {
             is_protected: config.is_on("protected-mode").into(),
             dump_mode: 0o666 & !(mask.bits() as u32),
             storage: Mutex::new(storage),
+            schedule: Mutex::new(Schedule::of(&config)),
             node: OnceLock::new(),
             config,
             users,
@@ -84,8 +91,34 @@ impl RedisHost {
         }
     }
 
+    /// Waits for the signal that stops the server.
+    pub(super) async fn await_signal(
+        &self,
+        signal: impl Future<Output = Signal>,
+    ) -> io::Result<()> {
+        let signal = signal.await;
+        self.schedule().signal = signal;
+        Ok(())
+    }
+
+    /// An error of the node, in the terms of this program.
+    pub(super) fn explain(&self, error: NodeError) -> Failure {
+        match error {
+            // That flag is no directive, so only the detail in brackets applies.
+            NodeError::Log { path, problem, .. } if problem.contains("--accept-loss") => {
+                let detail = problem.rsplit('(').next().unwrap_or_default().trim_end_matches(')');
+                folder::torn(&path, &self.files, detail).into()
+            }
+            other => settings::by_directive(other),
+        }
+    }
+
     fn storage(&self) -> MutexGuard<'_, Storage> {
         self.storage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Loads what Redis would load. Returns whether there was anything.
@@ -93,8 +126,9 @@ impl RedisHost {
         let Some(source) = self.files.source()? else {
             if matches!(self.files.existing_dump(), Ok(Some(_))) {
                 tracing::warn!(
-                    "starts empty beside {}, as Redis does with `appendonly yes`. To load it, \
-                     delete the folder of Driftless in dir, and start once with `appendonly no`",
+                    "starts empty beside {}, as Redis does with `appendonly yes`. The first save \
+                     keeps it under another name. To load it, see \"Restore a backup\" in \
+                     docs/redis-server.md",
                     self.files.dump().display()
                 );
             }
@@ -152,16 +186,52 @@ impl RedisHost {
             .spawn(move || connect(&*node)?.ask(&["CONFIG", "SET", &name, value]).map(drop));
     }
 
-    fn write_dump(&self, node: &dyn Running) -> io::Result<()> {
-        let draft = TempDump::write(&self.files, &mut connect(node)?)?;
+    /// Fails unless these bytes leave the node the room that it needs to take further writes.
+    fn check_room(&self, node: &dyn Running, save: Save, bytes: u64) -> io::Result<()> {
+        let needs_room = !save.is_final && matches!(*self.storage(), Storage::Durable(_));
+        let kept = SPARE_BYTES + if needs_room { node.needed_disk() } else { 0 };
+        if usage::volume(&self.files.dir).is_some_and(|volume| volume.free < kept + bytes) {
+            let text = format!("no space: {} MB must stay free for the log", kept >> 20);
+            return Err(io::Error::new(io::ErrorKind::StorageFull, text));
+        }
+        Ok(())
+    }
+
+    fn write_files(&self, node: &dyn Running, save: Save) -> io::Result<()> {
+        if save.dump && self.files.names.dbfilename.is_empty() {
+            return Err(io::Error::other("dbfilename is empty"));
+        }
+        let check_room = || self.check_room(node, save, 0);
+        let draft = TempDump::write(&self.files, &mut connect(node)?, check_room)?;
+        let aof = if save.aof { self.write_aof(node, save, &draft) } else { Ok(()) };
+        let dump = if save.dump { self.write_dump(&draft) } else { Ok(()) };
+        aof.and(dump)?;
+        self.schedule().is_behind = false;
+        draft.warn_if_too_new(&self.files);
+        Ok(())
+    }
+
+    fn write_dump(&self, draft: &TempDump) -> io::Result<()> {
         let digest = draft.digest()?;
-        let publish = || draft.publish(self.dump_mode);
         match &mut *self.storage() {
-            Storage::Durable(folder) => folder.replace_dump(&digest, draft.identity()?, publish)?,
-            Storage::Volatile(..) => publish()?,
+            Storage::Durable(folder) => {
+                folder.replace_dump(&self.files, (draft, digest), self.dump_mode)?;
+            }
+            Storage::Volatile(..) => draft.publish(self.dump_mode, false)?,
         }
         tracing::info!("DB saved on disk, in {}", self.files.dump().display());
-        draft.warn_if_too_new(&self.files);
+        Ok(())
+    }
+
+    fn write_aof(&self, node: &dyn Running, save: Save, dump: &TempDump) -> io::Result<()> {
+        self.check_room(node, save, dump.path().metadata()?.len())?;
+        let mut draft = TempAof::copy_of(dump.path(), &self.files, self.dump_mode)?;
+        let marks = draft.marks()?;
+        let Storage::Durable(folder) = &mut *self.storage() else {
+            unreachable!("`appendonly yes` has made it durable")
+        };
+        folder.replace_aof(&self.files, &mut draft, marks)?;
+        tracing::info!("the append-only files are current");
         Ok(())
     }
 }
@@ -179,13 +249,17 @@ impl Host for RedisHost {
         match (name, value) {
             ("protected-mode", _) => self.is_protected.store(value == "yes", Ordering::Relaxed),
             // A durable server stays so.
-            ("appendonly", "no") | ("save", "") | ("stop-writes-on-bgsave-error", _) => (),
-            ("appendonly" | "save", _) => {
-                if let Err(error) = self.make_durable() {
+            ("appendonly", "no") => self.schedule().appendonly = false,
+            ("save", "") => self.schedule().rules.clear(),
+            ("stop-writes-on-bgsave-error", _) => (),
+            ("appendonly" | "save", _) => match self.make_durable() {
+                Ok(()) if name == "save" => value.clone_into(&mut self.schedule().rules),
+                Ok(()) => self.schedule().appendonly = true,
+                Err(error) => {
                     tracing::error!(%error, "still stores nothing, in spite of CONFIG SET {name}");
                     self.set_back(name.to_owned());
                 }
-            }
+            },
             _ => return false,
         }
         true
@@ -215,14 +289,11 @@ impl Host for RedisHost {
             return self.load(node).map(drop);
         };
         let own = folder.path();
-        let dump = &self.files.names.dbfilename;
-        tracing::info!(
-            "stores every write in {}, and writes {dump} only on request",
-            own.display()
-        );
-        folder.rename(&self.files.names)?;
+        tracing::info!("stores every write in {}", own.display());
+        folder.note_run(&self.files)?;
         let is_complete = folder.is_complete();
         drop(storage);
+        self.schedule().is_behind = is_complete || self.files.names.appendonly;
         if let Err(error) = dump::remove_drafts(&self.files) {
             tracing::warn!(%error, "cannot remove an unfinished dump");
         }
@@ -248,23 +319,21 @@ impl Host for RedisHost {
         process::notify(&self.config, "STATUS=Ready to accept connections\nREADY=1\n");
     }
 
-    fn save(&self, node: &dyn Running, occasion: Occasion) -> io::Result<()> {
-        if occasion == Occasion::Request {
-            return self.write_dump(node);
+    fn plan(&self, occasion: Occasion) -> Option<Save> {
+        self.schedule().plan(occasion, &self.config)
+    }
+
+    fn save(&self, node: &dyn Running, save: Save) -> io::Result<()> {
+        if !save.is_final {
+            return self.write_files(node, save);
         }
         let mut connection = connect(node)?;
         connection.ask(&["CLIENT", "PAUSE", LONGEST_PAUSE, "WRITE"])?;
-        let written = self.write_dump(node);
+        let written = self.write_files(node, save);
         if written.is_err() {
             connection.ask(&["CLIENT", "UNPAUSE"])?;
         }
         written
-    }
-
-    /// The node does not tell the two signals apart.
-    fn saves_on_signal(&self) -> bool {
-        let lists = ["shutdown-on-sigterm", "shutdown-on-sigint"].map(|it| self.config.text(it));
-        lists.iter().flat_map(|it| it.split(' ')).any(|word| word.eq_ignore_ascii_case("save"))
     }
 
     fn announce_stop(&self) {

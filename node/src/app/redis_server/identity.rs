@@ -1,5 +1,6 @@
 //! Tells a file that has stayed in its place from a copy with the same contents.
 
+use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -22,6 +23,38 @@ pub(super) struct Stayed {
     /// There are two while one dump replaces another.
     pub(super) dumps: Vec<Identity>,
     pub(super) aof: Vec<Identity>,
+}
+
+/// When the files of Redis were last written, which no program can set back. `cp -p` of a backup
+/// over its original changes nothing else.
+///
+/// A new owner, mode, link or folder changes that time too. So it is noted under all of these, and
+/// under the same time of a file of the node, which a `chown -R` changes in any case.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct ChangeTimes(BTreeMap<String, i64>);
+
+impl ChangeTimes {
+    pub(super) fn now(files: &RedisFiles, folder: &Path) -> Self {
+        let dump = files.existing_dump().unwrap_or_default();
+        let all = dump.into_iter().chain(files.aof_parts().unwrap_or_default());
+        Self(all.filter_map(|file| change_time(&file, folder)).collect())
+    }
+
+    pub(super) fn is_overwritten(&self, file: &Path, folder: &Path) -> bool {
+        let Some((state, now)) = change_time(file, folder) else { return false };
+        self.0.get(&state).is_some_and(|before| now > *before)
+    }
+}
+
+fn change_time(path: &Path, folder: &Path) -> Option<(String, i64)> {
+    let nanos = |file: &Metadata| file.ctime() * 1_000_000_000 + file.ctime_nsec();
+    let file = fs::metadata(path).ok()?;
+    let Identity(identity) = Identity::of(&file);
+    let rights = format!("{}:{} {:o}", file.uid(), file.gid(), file.mode());
+    let place = fs::metadata(path.parent()?).ok()?.ino();
+    let of_node = nanos(&fs::metadata(folder.join("lock")).ok()?);
+    Some((format!("{identity} {rights} {} {place} {of_node}", file.nlink()), nanos(&file)))
 }
 
 impl Identity {

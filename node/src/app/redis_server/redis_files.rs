@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::config::Config;
+use super::dump::is_own;
+
+/// The first line of a manifest that Driftless has written. To Redis, it is a comment.
+pub(super) const OWN_MANIFEST: &str = "# Written by Driftless\n";
 
 /// The names of a server's files, and which of them it writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +83,14 @@ impl RedisFiles {
         self.dir.join(&self.names.dbfilename)
     }
 
+    pub(super) fn aof_folder(&self) -> PathBuf {
+        self.dir.join(&self.names.appenddirname)
+    }
+
+    pub(super) fn manifest(&self) -> PathBuf {
+        self.aof_folder().join(format!("{}.manifest", self.names.appendfilename))
+    }
+
     /// An empty `dbfilename` names no file.
     pub(super) fn existing_dump(&self) -> io::Result<Option<PathBuf>> {
         if self.names.dbfilename.is_empty() { Ok(None) } else { existing(self.dump()) }
@@ -95,11 +107,9 @@ impl RedisFiles {
 
     /// The manifest, or else the single file.
     pub(super) fn aof(&self) -> io::Result<Option<PathBuf>> {
-        let Names { appenddirname, appendfilename, .. } = &self.names;
-        let manifest = self.dir.join(appenddirname).join(format!("{appendfilename}.manifest"));
-        match existing(manifest)? {
+        match existing(self.manifest())? {
             Some(manifest) => Ok(Some(manifest)),
-            None => existing(self.dir.join(appendfilename)),
+            None => existing(self.dir.join(&self.names.appendfilename)),
         }
     }
 
@@ -113,25 +123,54 @@ impl RedisFiles {
         if parts.is_empty() { Ok(None) } else { digest(&parts).map(Some) }
     }
 
-    /// All append-only files, in the order of their names.
+    /// All append-only files, in the order of their names. Those that a kill has left on either
+    /// side of their [replacement](super::aof) are none.
     pub(super) fn aof_parts(&self) -> io::Result<Vec<PathBuf>> {
         let Some(first) = self.aof()? else { return Ok(Vec::new()) };
-        let folder = self.dir.join(&self.names.appenddirname);
-        if !first.starts_with(&folder) {
+        if first != self.manifest() {
             return Ok(vec![first]);
         }
-        let mut paths = Vec::new();
+        let manifest = String::from_utf8_lossy(&fs::read(&first).map_err(at(&first))?).into_owned();
+        let is_own_manifest = manifest.starts_with(OWN_MANIFEST);
+        let is_part = |(path, end): &(PathBuf, String)| match end.as_str() {
+            ".manifest" => true,
+            "" => !is_own_manifest,
+            end if manifest.contains(end) => true,
+            _ => !is_own_manifest && !has_no_keys_of_redis(path),
+        };
+        Ok(self.in_aof_folder()?.into_iter().filter(is_part).map(|(path, _)| path).collect())
+    }
+
+    /// The files that a kill has left, and that Driftless has written.
+    pub(super) fn own_leftovers_of_aof(&self) -> io::Result<Vec<PathBuf>> {
+        let parts = self.aof_parts()?;
+        let all = self.in_aof_folder()?.into_iter().map(|(path, _)| path);
+        Ok(all.filter(|it| !parts.contains(it) && has_no_keys_of_redis(it)).collect())
+    }
+
+    /// The highest number in the name of an append-only file.
+    pub(super) fn last_number_of_aof(&self) -> io::Result<u64> {
+        let all = self.in_aof_folder()?;
+        Ok(all.iter().filter_map(|(_, end)| end.split('.').nth(1)?.parse().ok()).max().unwrap_or(0))
+    }
+
+    /// The files with names of parts, in order, each with its end behind `appendfilename`.
+    fn in_aof_folder(&self) -> io::Result<Vec<(PathBuf, String)>> {
+        let folder = self.aof_folder();
+        let mut all = Vec::new();
         for entry in fs::read_dir(&folder).map_err(at(&folder))? {
             let entry = entry?;
             let name = entry.file_name();
-            let rest = name.to_str().and_then(|it| it.strip_prefix(&self.names.appendfilename));
-            if rest.is_some_and(is_end_of_part) {
-                paths.push(entry.path());
-            }
+            let end = name.to_str().and_then(|it| it.strip_prefix(&self.names.appendfilename));
+            all.extend(end.filter(|it| is_end_of_part(it)).map(|it| (entry.path(), it.to_owned())));
         }
-        paths.sort_unstable();
-        Ok(paths)
+        all.sort_unstable();
+        Ok(all)
     }
+}
+
+fn has_no_keys_of_redis(part: &Path) -> bool {
+    part.metadata().is_ok_and(|it| it.len() == 0) || is_own(part).unwrap_or(false)
 }
 
 /// Whether Redis gives a part of an AOF this end behind `appendfilename`.

@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use driftless_core::EngineId;
+use driftless_core::room::Occupancy;
 use tokio::io::{copy_bidirectional_with_sizes, duplex};
 use tokio::task::spawn_blocking;
 
@@ -22,7 +23,7 @@ const PIPE_BYTES: usize = 256 << 10;
 pub(super) struct Handle {
     pub(super) engines: Vec<Arc<Inbox>>,
     pub(super) status: Arc<NodeStatus>,
-    host: Arc<dyn Host>,
+    pub(super) host: Arc<dyn Host>,
     derived_maxmemory: u64,
     runtime: tokio::runtime::Handle,
 }
@@ -64,6 +65,11 @@ impl Running for Handle {
 
     fn derived_maxmemory(&self) -> u64 {
         self.derived_maxmemory
+    }
+
+    fn needed_disk(&self) -> u64 {
+        let room = self.status.engines()[0].room;
+        room.as_ref().map_or(0, Occupancy::needed_free_disk)
     }
 
     fn note_progress(&self, read_bytes: u64, all_bytes: u64) {

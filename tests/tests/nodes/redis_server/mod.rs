@@ -5,6 +5,7 @@ mod growth;
 mod lines;
 mod protection;
 mod restores;
+mod saves;
 mod storage;
 mod streams;
 

@@ -7,24 +7,64 @@ const PUT_BACK: &str = "has been put back";
 
 #[test]
 fn a_restored_dump_is_refused_with_both_ways_on() {
-    for restore in
-        ["cp backup dump.rdb", "mv backup dump.rdb", "rm dump.rdb; cp -p backup dump.rdb"]
-    {
+    for restore in [
+        "cp backup dump.rdb",
+        "cp -p backup dump.rdb",
+        "mv backup dump.rdb",
+        "rm dump.rdb; cp -p backup dump.rdb",
+    ] {
         let dir = Dir::new();
         let server = dir.start("");
         assert_eq!(server.ask("set a 1; save"), "OK OK");
         dir.shell("cp -p dump.rdb backup");
         assert_eq!(server.ask("flushall"), "OK");
-        server.stop();
+        drop(server);
         let server = dir.start("");
         assert_has(&server.output(), "dump.rdb. To restore a backup, stop the server and move");
-        server.stop();
+        drop(server);
         dir.shell(restore);
         let said = dir.refusal("");
         assert_has(&said, PUT_BACK);
         assert_has(&said, &format!("of Driftless, move {} away", dir.path("dump.rdb")));
         dir.rename("driftless", "driftless.old");
         assert_eq!(dir.start("").ask("get a"), "1", "{restore}");
+    }
+}
+
+#[test]
+fn an_older_dump_is_refused_even_in_a_copy_of_the_directory() {
+    let dir = Dir::new();
+    dir.shell("mkdir data");
+    let server = dir.start("--dir data");
+    assert_eq!(server.ask("set a 1; save; del a"), "OK OK 1");
+    dir.shell("cp -p data/dump.rdb backup");
+    server.stop();
+    dir.shell("cp -a data copy; cp -p backup copy/dump.rdb");
+    assert_has(&dir.refusal("--dir copy"), "To go on with the keys of Redis");
+}
+
+#[test]
+fn a_dump_that_has_only_got_a_link_or_another_mode_is_not_put_back() {
+    let dir = Dir::new();
+    assert_eq!(dir.start("").ask("save; set a 1"), "OK OK");
+    for change in ["ln dump.rdb backup", "rm backup", "chmod 400 dump.rdb", "chown -R $(id -u) ."] {
+        dir.shell(change);
+        assert_eq!(dir.start("").ask("get a"), "1", "{change}");
+    }
+}
+
+#[test]
+fn a_torn_folder_is_refused_with_both_ways_on() {
+    for lost in ["engine-0/segment-*", "engine-0 node.toml* founded history.json"] {
+        let dir = Dir::new();
+        assert_eq!(dir.start("").ask("set a 1; save; set a 2"), "OK OK OK");
+        dir.shell(&format!("cd driftless; rm -rf {lost}"));
+        let said = dir.refusal("");
+        assert_has(&said, &format!("keys of {}, which may be older", dir.path("dump.rdb")));
+        assert_has(&said, &format!("move {} away", dir.path("driftless")));
+        assert_has(&said, "driftless serve --accept-loss");
+        dir.rename("driftless", "driftless.old");
+        assert_eq!(dir.start("").ask("get a"), "1");
     }
 }
 

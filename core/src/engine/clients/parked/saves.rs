@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use crate::command::connection::Saves;
 use crate::context::Context;
 use crate::engine::clients::Asked;
+use crate::extra::FinalSave;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::Proto;
@@ -25,7 +26,7 @@ struct Saver {
     proto: Proto,
     /// The number of its backup, once its earlier commands are answered.
     attempt: Option<u64>,
-    /// Whether it has sent SHUTDOWN SAVE instead. Only a failure has a reply then.
+    /// Whether it has sent SHUTDOWN instead. Only a failure has a reply then.
     stops: bool,
 }
 
@@ -38,7 +39,7 @@ impl Savers {
         saves.begun + 1
     }
 
-    /// SAVE, or SHUTDOWN SAVE if it `stops`. Later commands of the client wait for the answer.
+    /// SAVE, or SHUTDOWN if it `stops`. Later commands of the client wait for the answer.
     pub(in crate::engine::clients) fn wait(
         &mut self,
         &Asked { ticket, proto, .. }: &Asked<'_>,
@@ -64,7 +65,7 @@ impl Savers {
     /// Like [`Self::ask`], for a backup after which the driver stops.
     fn stop(&self, context: &mut Context<'_>) -> u64 {
         context.out.shutdown = Some(true);
-        context.extra.saves_at_shutdown = true;
+        context.extra.final_save = FinalSave::Required;
         self.saves.as_ref().map_or(0, |saves| saves.begun) + 1
     }
 

@@ -17,9 +17,10 @@ use crate::engine::clients::topology::Topology;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
+use crate::extra::FinalSave;
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
 use crate::message::{self, AboutClients, Agreed, Exchange, Handoff, Message, Ticket};
-use crate::resp::{ArgsBuffer, Proto, Reply};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::session::{Client, ENGINE};
 
 /// Stands for an engine itself instead of a partition.
@@ -66,12 +67,13 @@ impl Clients {
             *context.scratch = bytes;
             return self.answer_later(effect, asked, covers_all_nodes, context);
         }
-        if matches!(effect, Effect::Shutdown { .. })
-            && self.settings.is_standalone()
-            && asked.args.iter().any(|word| word.eq_ignore_ascii_case(b"save"))
-        {
-            *context.scratch = bytes;
-            return self.parked.savers.wait(asked, true, context);
+        if matches!(effect, Effect::Shutdown { .. }) && self.settings.is_standalone() {
+            let final_save = final_save(&asked.args, self.settings.value("save") != Some(""));
+            if final_save == FinalSave::Required {
+                *context.scratch = bytes;
+                return self.parked.savers.wait(asked, true, context);
+            }
+            context.extra.final_save = final_save;
         }
         if effect == Effect::Monitor {
             self.monitors.add(ticket);
@@ -437,5 +439,18 @@ fn kill(
         } else {
             state.kill(&mut context.out.closes);
         }
+    }
+}
+
+/// What the options of a SHUTDOWN ask for.
+fn final_save(args: &Args<'_>, has_save_rules: bool) -> FinalSave {
+    let says = |option: &[u8]| args.iter().any(|word| word.eq_ignore_ascii_case(option));
+    let is_wanted = says(b"save") || has_save_rules;
+    if !is_wanted || says(b"nosave") {
+        FinalSave::Skipped
+    } else if says(b"force") {
+        FinalSave::Tried
+    } else {
+        FinalSave::Required
     }
 }
