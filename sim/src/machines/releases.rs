@@ -42,8 +42,9 @@ impl Releases {
             4 => RELEASE_0_4,
             8 => RELEASE_0_5,
             2 | 7 => Level((options.seed / 5 % u64::from(RELEASE_0_7.0)) as u8),
+            9 => RELEASE_0_6,
             // Most upgrades start from the last release.
-            _ => RELEASE_0_6,
+            _ => RELEASE_0_7,
         };
         let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
         // Without an older founder, the cluster is too new for an older node that joins.

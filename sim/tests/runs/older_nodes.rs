@@ -8,8 +8,8 @@ use driftless_sim::scenario::replay;
 /// `OlderNodeReads` fails if a rule on a later command enters the log.
 #[test]
 fn no_acl_rule_names_a_command_that_an_older_node_lacks() {
-    // These seeds choose the releases 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0 and 0.6.0.
-    for seed in [1, 5, 3, 4, 8, 9] {
+    // These seeds choose the releases 0.1.0 to 0.7.0.
+    for seed in [1, 5, 3, 4, 8, 9, 10] {
         let mut text = format!("cluster nodes=3 founders=3 older_node=on seed={seed}\nrun 2s\n");
         for spec in command::every() {
             _ = writeln!(text, "client c1 at n1: ACL SETUSER ann reset +{}", spec.name);

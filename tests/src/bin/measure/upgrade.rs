@@ -19,7 +19,7 @@ use crate::table::Table;
 
 const NODES: usize = 3;
 /// The commit of the last release.
-const RELEASE: &str = "f3b94622";
+const RELEASE: &str = "04bf558f";
 /// Writes that are acknowledged before a node stops, while it is away, and after its return.
 const WRITES: u64 = 1_000;
 const PASSWORD: &str = "herring";

@@ -102,6 +102,22 @@ fn a_folder_of_0_6_gets_no_new_choice() {
 }
 
 #[test]
+fn a_folder_of_0_7_gives_a_machine_the_same_settings() {
+    let operator = Operator::new("released-0.7");
+    let sample = root().join("tests/releases/0.7.0/init");
+    fs::create_dir_all(operator.path("127.0.0.1")).unwrap();
+    for name in ["init.toml", "connection.toml", "127.0.0.1/driftless.env"] {
+        fs::copy(sample.join(name), operator.path(name)).unwrap();
+    }
+    let connection = operator.read("connection.toml");
+    fs::write(operator.path("ca.pem"), connection.split("\"\"\"").nth(1).unwrap()).unwrap();
+    let released = operator.variables("127.0.0.1");
+    operator.run("apply --render --new-authority");
+    assert_eq!(operator.variables("127.0.0.1"), released);
+    assert_eq!(operator.variables("127.0.0.2")["DRIFTLESS_MAXMEMORY_POLICY"], "allkeys-lru");
+}
+
+#[test]
 fn without_apply_an_empty_machine_gets_the_present_secrets_and_the_backups() {
     let operator = Operator::new("present");
     operator.run("init db1 db2 db3");

@@ -56,18 +56,23 @@ pub(super) fn check_with(
     cluster
 }
 
-/// Undoes the `FLUSHALL` of a sample. That must bring back three keys, and change nothing else.
+/// Undoes the `FLUSHALL` of a sample. That must bring back its keys and their index, if they had
+/// one, and change nothing else.
 pub(super) fn check_undo(cluster: &Cluster, written_by: WallTime, expected: &str) {
     const FLUSHED: [&str; 3] = ["flushed-1", "flushed-2", "flushed-3"];
     assert!(clock::wall() > written_by, "`restore` needs a clock that is later than the sample");
     let mut node = restore::client(cluster, 0);
+    // A sample with documents has flushed one of those too.
+    let count = FLUSHED.len() + usize::from(expected.contains("ReJSON-RL"));
     let undone = restore::run(cluster, &["restore", "--last-flush", "-n", "0", "--yes"], "");
-    restore::expect(undone, 0, &["3 of 3 keys are restored"]);
+    restore::expect(undone, 0, &[&format!("{count} of {count} keys are restored")]);
     let values: Vec<String> = until("the keys are read", || node.mget(&FLUSHED).ok());
     assert_eq!(values, ["x"; 3]);
 
     let all = contents(cluster, 0);
-    let others = all.lines().filter(|line| !line.starts_with("0 \"flushed-"));
+    let is_restored =
+        |it: &str| it.starts_with("0 \"flushed-") || it.starts_with("index [\"flushed");
+    let others = all.lines().filter(|line| !is_restored(line));
     assert_eq!(others.collect::<Vec<_>>(), expected.lines().collect::<Vec<_>>());
 }
 
@@ -88,9 +93,14 @@ pub(super) fn exported(unpacked: &Unpacked, arguments: &[&str]) -> String {
 
 /// All that a node serves, in the form of the lists beside the samples.
 pub(super) fn contents(cluster: &Cluster, at: usize) -> String {
+    contents_at(&cluster.url(at))
+}
+
+pub(super) fn contents_at(url: &str) -> String {
     until("all is read", || {
-        let mut reader = Reader { node: connect(&cluster.url(at)).ok()?, lines: Vec::new() };
+        let mut reader = Reader { node: connect(url).ok()?, lines: Vec::new() };
         (0..KEYSPACES).try_for_each(|keyspace| reader.keyspace(keyspace)).ok()?;
+        reader.indexes().ok()?;
         reader.scripts_and_users().ok()?;
         Some(reader.lines.join("\n") + "\n")
     })
@@ -132,6 +142,7 @@ impl Reader {
     fn value(&mut self, kind: &str, key: &[u8]) -> RedisResult<Value> {
         match kind {
             "string" => self.ask("GET @", key),
+            "ReJSON-RL" => self.ask("JSON.GET @", key),
             "list" => self.ask("LRANGE @ 0 -1", key),
             "zset" => self.ask("ZRANGE @ 0 -1 WITHSCORES", key),
             "set" => {
@@ -167,6 +178,24 @@ impl Reader {
         let marks = ["last-generated-id", "max-deleted-entry-id", "entries-added"];
         let marks = array(marks.map(|name| info[name].clone()));
         Ok(array([self.ask("XRANGE @ - +", key)?, marks, array(groups)]))
+    }
+
+    fn indexes(&mut self) -> RedisResult<()> {
+        cmd("SELECT").arg(0).exec(&mut self.node)?;
+        let names: BTreeSet<Vec<u8>> = match self.ask("FT._LIST", b"") {
+            Err(error) if error.to_string().contains("upgrade") => return Ok(()),
+            names => names?,
+        };
+        for name in names {
+            let hits: Vec<Value> = self.ask("FT.SEARCH @ * NOCONTENT LIMIT 0 99", &name)?;
+            let mut hits = hits[1..].to_vec();
+            hits.sort_by_key(json);
+            let info: Fields = self.ask("FT.INFO @", &name)?;
+            let failures = u64::from_redis_value_ref(&info["hash_indexing_failures"])?;
+            let arguments = json(&info["create_arguments"]);
+            self.lines.push(format!("index {arguments} {} {failures}", json(&array(hits))));
+        }
+        Ok(())
     }
 
     fn scripts_and_users(&mut self) -> RedisResult<()> {

@@ -5,6 +5,7 @@ mod contents;
 mod fifth;
 mod fourth;
 mod second;
+mod seventh;
 mod sixth;
 mod third;
 
