@@ -5,7 +5,7 @@
 
 use std::io;
 
-use driftless::{net, system};
+use driftless::{disk, net, system};
 use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -32,11 +32,13 @@ pub(super) fn first_to_stop() -> io::Result<impl Future<Output = Signal>> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     Ok(async move {
-        tokio::select! {
+        let signal = tokio::select! {
             biased;
             _ = interrupt.recv() => Signal::INT,
             _ = terminate.recv() => Signal::TERM,
-        }
+        };
+        disk::hold_new_files();
+        signal
     })
 }
 

@@ -18,6 +18,7 @@ use super::claim::raise_format;
 use super::guard::{Guard, Watched};
 use super::inventory::{Head, Inventory};
 use super::names::{file_name, parse_name};
+use super::past::is_ring;
 use super::private::{create_directory, private_file};
 use super::retention::Retention;
 use super::sweeper::{Job, Sweeper};
@@ -99,6 +100,7 @@ impl Directory {
     pub(super) fn watched_by(mut self, node: Arc<Watched>, engine: EngineId) -> io::Result<Self> {
         let files = Inventory::new(self.path.clone(), &self.list()?);
         let guard = Guard::new(node, engine, files, self.sweeper.clone());
+        guard.mark_if_founded();
         Ok(Self { guard: Some(guard), ..self })
     }
 
@@ -149,9 +151,12 @@ impl Directory {
         }
         let open = Arc::clone(self.file(file)?);
         let folder = self.new_files.remove(&file).then(|| self.path.clone());
+        let marks = self.guard.as_ref().filter(|_| is_ring(file)).cloned();
         Ok(move || {
             open.sync_data()?;
-            folder.map_or(Ok(()), |path| File::open(path)?.sync_all())
+            folder.map_or(Ok(()), |path| File::open(path)?.sync_all())?;
+            marks.iter().for_each(Guard::mark_if_founded);
+            Ok(())
         })
     }
 

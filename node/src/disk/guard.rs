@@ -19,6 +19,7 @@ use super::inventory::{Fate, Inventory, is_gone};
 use super::keeping::KEEPING;
 use super::names::file_name;
 use super::past::mark_founded;
+use super::private::await_deletion;
 use super::rescue::{Loss, Rescue};
 use super::sweeper::Sweeper;
 use super::{Directory, engine_folder};
@@ -168,16 +169,23 @@ impl Guard {
         if self.engine == EngineId(0) {
             self.node.check_small_files();
         }
-        self.refuse_after_alarm()?;
-        if !self.node.is_marked.load(Ordering::Relaxed) && self.files.has_ring() {
-            // After a failure, the next check tries again.
-            self.node.is_marked.store(mark_founded(&self.node.path).is_ok(), Ordering::Relaxed);
+        self.refuse_after_alarm()
+    }
+
+    /// Marks the directory if it has a ring, at the start and when it stores one. After a failure,
+    /// the next ring tries again.
+    pub(super) fn mark_if_founded(&self) {
+        if self.node.is_marked.load(Ordering::Relaxed) || !self.files.has_ring() {
+            return;
         }
-        Ok(())
+        await_deletion();
+        let is_marked = self.check().is_ok() && mark_founded(&self.node.path).is_ok();
+        self.node.is_marked.store(is_marked, Ordering::Relaxed);
     }
 
     /// Fails unless a name may be opened for writing, or removed.
     pub(super) fn admit(&self, file: FileId) -> io::Result<()> {
+        await_deletion();
         if let Some((fate, file)) = self.files.check_one(file) {
             self.node.raise_for(self.engine, fate, file);
         }

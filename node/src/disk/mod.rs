@@ -48,7 +48,7 @@ pub use names::{file_name, parse_name};
 pub use of_redis::RECORD_FILE;
 pub(crate) use of_redis::note_on_files_of_redis;
 pub(crate) use past::is_orphaned;
-pub use private::{create_directory, private_draft, private_file};
+pub use private::{create_directory, hold_new_files, private_draft, private_file};
 pub(crate) use reader::FileReader;
 pub(crate) use retention::Ledger;
 pub use retention::Retention;

@@ -128,6 +128,22 @@ fn a_directory_that_is_deleted_during_the_stop_stays_deleted() {
     assert!(!cluster.data_dir(0).exists(), "{}", cluster.log(0));
 }
 
+/// A young node stores its first rings, so its stop has files to add.
+#[test]
+fn a_deletion_right_after_the_signal_leaves_nothing() {
+    for nodes in [1, 1, 1, 3, 3] {
+        let mut cluster = Cluster::start(nodes, &[]);
+        client(&cluster, 0).set::<_, _, ()>("key", 1).unwrap();
+        let directory = cluster.data_dir(0);
+        assert!(directory.join("founded").exists(), "the mark is not left to the stop");
+        cluster.begin_stop(0);
+        until("it stops", || cluster.log(0).find("stops: "));
+        fs::remove_dir_all(&directory).unwrap();
+        assert_eq!(cluster.stop(0), Some(0), "{}", cluster.log(0));
+        assert!(!directory.exists(), "{}", cluster.log(0));
+    }
+}
+
 #[test]
 fn a_rescue_that_has_begun_finishes_after_a_stop() {
     let mut cluster = Cluster::start(1, &["--engines=6", "--partitions=6", "--fsync=never"]);
@@ -187,6 +203,7 @@ fn founders_that_have_only_lost_their_ring_go_on_with_their_logs() {
 fn a_first_start_that_has_crashed_still_founds() {
     let mut cluster = Cluster::reserved(3);
     cluster.set_founders(&[]);
+    cluster.found_at_once();
     for at in 0..2 {
         cluster.restart(at);
         let log = cluster.data_dir(at).join("engine-0/segment-1.log");
