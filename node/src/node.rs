@@ -41,12 +41,12 @@ use crate::saves::Saver;
 use crate::settings::{ExtraFlags, Extras, Settings};
 use crate::status::NodeStatus;
 use crate::tls::Tls;
-use ports::Ports;
 
 pub use config::placement;
 pub(crate) use config::{engine as engine_config, first_ring};
 pub use engines::Recovered;
-pub use settle::settle;
+pub use lobby::Waited;
+pub use settle::{Settled, settle};
 pub use start::Stage;
 
 /// How long gossip may take to announce that this node leaves.
@@ -83,6 +83,18 @@ pub async fn run_reporting(
 
 /// Like [`run_reporting`], with further settings.
 pub async fn run_with(
+    settings: Settings,
+    extras: Extras,
+    disks: impl Disks,
+    stop: impl Future<Output = io::Result<()>>,
+    report: impl FnMut(Stage, &Settings, &Recovered),
+) -> Result<(), NodeError> {
+    run_after(None, settings, extras, disks, stop, report).await
+}
+
+/// Like [`run_with`], at the ports where the node has waited in [`settle()`].
+pub async fn run_after(
+    waited: Option<Waited>,
     mut settings: Settings,
     extras: Extras,
     mut disks: impl Disks,
@@ -101,14 +113,14 @@ pub async fn run_with(
     let has_cofounders = settings.shared.total_nodes > 1;
     settings.membership.joined |= disks.was_founded() && has_cofounders && !settings.accept_loss;
     secrets::check(&settings)?;
-    let ports = Ports::bind(&settings, &extras).await?;
+    let (ports, guests) = Waited::take_ports(waited, &settings, &extras).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
     let node = Node::new(settings, extras, found, tls, addresses.clone(), fatal);
     if disks.was_founded() && !node.settings.accept_loss {
         node.links.recall_past();
     }
-    let lobby = node.open_lobby(&ports)?;
+    let lobby = node.open_lobby(&ports, guests)?;
 
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
     // ends here and leaves the data directory as it was.

@@ -25,6 +25,9 @@ pub const PATIENCE: Duration = Duration::from_mins(1);
 /// Arguments for a cluster with several partitions, led by different nodes.
 pub const SEVERAL: &[&str] = &["--partitions", "16"];
 
+/// The argument of founders that claim their directories while peers are silent.
+pub const AT_ONCE: &str = "--founding=auto";
+
 /// A cluster of processes.
 #[derive(Debug)]
 pub struct Cluster {
@@ -231,6 +234,11 @@ impl Cluster {
         self.nodes[at].environment.push((name.to_owned(), value.to_owned()));
     }
 
+    /// Lets all nodes found while peers are silent, as [`AT_ONCE`] does, whatever their arguments.
+    pub fn found_at_once(&mut self) {
+        (0..self.len()).for_each(|at| self.set_variable(at, "DRIFTLESS_FOUNDING", "auto"));
+    }
+
     /// The nodes that were started, and not killed or stopped.
     pub fn running(&self) -> Vec<usize> {
         (0..self.len()).filter(|at| self.nodes[*at].process.is_some()).collect()
@@ -307,7 +315,8 @@ impl Cluster {
         self.nodes[at].process.take().expect("only a running node is killed").end();
     }
 
-    /// Starts a killed node again on its old directory, and waits until it accepts connections.
+    /// Starts a killed node again on its old directory, and waits until it accepts connections. An
+    /// empty founder claims its directory first, unless it waits for a node that does not run.
     pub fn restart(&mut self, at: usize) {
         self.spawn(at);
         self.wait_until_listening(at);
@@ -386,6 +395,12 @@ impl Cluster {
         let last = self.grpc_address(at);
         let log = self.log_path(at);
         let identity = self.data_dir(at).join("node.toml");
+        let lacks_node = self.running().len() < self.len();
+        let log_from = self.nodes[at].log_from;
+        let awaits_peer = || {
+            let log = fs::read_to_string(&log).unwrap_or_default();
+            lacks_node && log.get(log_from..).is_some_and(|it| it.contains("but waits for a"))
+        };
         let process = self.nodes[at].process.as_mut().expect("the node was spawned");
         until("the node takes connections", || {
             if let Some(status) = process.try_wait().expect("a child can be asked") {
@@ -395,7 +410,8 @@ impl Cluster {
             // The gRPC port is the last one that a node opens. Then it claims its directory.
             let is_open =
                 |door| TcpStream::connect_timeout(door, Duration::from_millis(500)).is_ok();
-            (identity.exists() && is_open(&address) && is_open(&last)).then_some(())
+            ((identity.exists() || awaits_peer()) && is_open(&address) && is_open(&last))
+                .then_some(())
         });
         until("the node has loaded", || (!self.is_loading(at)).then_some(()));
     }

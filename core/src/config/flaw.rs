@@ -258,6 +258,10 @@ pub enum Flaw {
     SilentPeerCountsAsRemoved,
     /// Wiped founders found anew while they still check the call of a survivor.
     SurvivorHoldsNothing,
+    /// Wiped founders take a survivor for a stranger while its gossip still calls them alive.
+    SurvivorCountsAsStranger,
+    /// The calls of another cluster keep a founder waiting, although all its peers have answered.
+    StrangerHoldsFounding,
     /// A member gives the number of a new node away again before that node has joined.
     ReservationForgotten,
     /// A node takes the node at an address for one of its cluster, whatever its secret.

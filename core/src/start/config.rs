@@ -17,9 +17,9 @@ pub(super) const RING_VOTERS: u32 = 3;
 #[non_exhaustive]
 pub enum Founding {
     /// Unless a peer shows a cluster. A silent peer holds nothing up.
-    #[default]
     Auto,
     /// Once every peer has answered, and none shows a cluster.
+    #[default]
     Unanimous,
     /// After an [`Order`](super::Order) of the operator.
     Explicit,
@@ -112,7 +112,7 @@ impl StartConfig {
             settings,
             peers: Vec::new(),
             names_peers: false,
-            founding: Founding::Auto,
+            founding: Founding::default(),
             flaw: Flaw::None,
         }
     }

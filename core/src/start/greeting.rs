@@ -71,6 +71,11 @@ impl Greeting {
         self.states(Directory::Empty) || self.states(Directory::Orphaned)
     }
 
+    /// Whether the sender is a founder that has yet to decide.
+    pub(super) fn is_empty_founder(&self) -> bool {
+        self.states(Directory::Empty) && self.node.0 <= self.settings.founders()
+    }
+
     pub(super) fn states(&self, directory: Directory) -> bool {
         self.statement.as_ref().is_some_and(|it| it.directory == directory)
     }
@@ -120,7 +125,7 @@ pub struct Statement {
     pub directory: Directory,
     /// Those peers of the inquirer that the sender has known as members, and that were removed.
     pub removed_peers: Vec<String>,
-    /// A member of a founded cluster that calls the sender, whose directory is empty.
+    /// A member of a founded cluster whose calls keep the empty sender from founding.
     pub caller: Option<SocketAddr>,
 }
 

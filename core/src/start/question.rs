@@ -120,6 +120,11 @@ impl Answer {
         }
     }
 
+    /// Whether it answers the inquiry at a node that has called.
+    pub(super) fn is_of_caller(&self) -> bool {
+        self.peer().is_none() && self.question.form == Form::Inquiry
+    }
+
     /// `None`: its name does not resolve.
     pub(super) fn first_address(&self) -> Option<SocketAddr> {
         self.replies.first().map(|it| it.at)

@@ -69,12 +69,12 @@ impl fmt::Display for Wait {
             Self::Called(at) => write!(
                 out,
                 "waits, because the member at {at} of a founded cluster calls: add it to peers to \
-                 join that cluster, or stop it"
+                 join that cluster, or start all peers to found another"
             ),
             Self::Silent(peers) => write!(
                 out,
-                "waits for an answer from {}, which may have the data of a cluster: start it, \
-                 with the same value of founding",
+                "waits for an answer from {}, which may have the data of a cluster: start it, or \
+                 leave it out if it is gone for good",
                 peers.join(" and ")
             ),
             Self::WrongSecret(at) => write!(

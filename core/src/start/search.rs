@@ -82,10 +82,14 @@ pub struct Search {
     pasts: BTreeSet<String>,
     /// The members of founded clusters that have called, and when each did so last.
     callers: BTreeMap<SocketAddr, Instant>,
+    /// The callers that the last round has shown to be of another cluster.
+    foreign: BTreeSet<SocketAddr>,
     /// The empty nodes of older releases that have asked this one, and when. They open no port.
     newcomers: BTreeMap<SocketAddr, Instant>,
     /// Members of rival clusters. The next round asks each where it expects this node.
     rivals: Vec<SocketAddr>,
+    /// See [`Search::awaits_peers`].
+    awaits_peers: bool,
 }
 
 impl Search {
@@ -100,8 +104,10 @@ impl Search {
             permitted_at: founds_alone.then_some(now),
             pasts: BTreeSet::new(),
             callers: BTreeMap::new(),
+            foreign: BTreeSet::new(),
             newcomers: BTreeMap::new(),
             rivals: Vec::new(),
+            awaits_peers: false,
         }
     }
 
@@ -110,11 +116,16 @@ impl Search {
         self.config.founding != Founding::Auto && !self.given.asks_for_number
     }
 
+    /// Whether the node waits for a first founding that needs nothing but the start of its peers. A
+    /// script may start those only once this node is healthy.
+    pub fn awaits_peers(&self) -> bool {
+        self.awaits_peers
+    }
+
     /// The reply to an inquiry.
     pub fn statement(&self) -> Statement {
-        let caller = self.callers.keys().next().copied();
         let directory = if self.is_orphaned { Directory::Orphaned } else { Directory::Empty };
-        Statement { caller, ..Statement::new(directory) }
+        Statement { caller: self.holding_caller(), ..Statement::new(directory) }
     }
 
     /// Takes a look at the directory, which has no identity: whether it shows a past all the same.
@@ -156,12 +167,13 @@ impl Search {
     pub fn decide(&mut self, answers: &[Answer], now: Instant) -> Decision {
         let peers: Vec<_> = answers.iter().filter(|it| it.peer().is_some()).collect();
         assert_eq!(peers.len(), self.config.peers.len(), "each peer has an answer");
-        self.callers.retain(|_, called_at| now.since(*called_at) < CALL_COUNTS_FOR);
         self.newcomers.retain(|_, asked_at| now.since(*asked_at) < CALL_COUNTS_FOR);
+        self.sort_callers(&peers, answers, now);
 
         let mut heard = self.leads(&peers, answers);
         self.drop_misfits(&mut heard);
         self.note_pasts(&peers, &heard);
+        self.awaits_peers = self.expects_founding(&peers, &heard);
         if let Err(tie) = self.drop_strangers(&mut heard, answers) {
             return Decision::Wait(tie);
         }
@@ -196,8 +208,8 @@ impl Search {
             let is_only_way = lead_nowhere(&self.config, peers.iter().copied(), caller);
             self.config.could_have_founded(caller) && (is_survivor || is_only_way)
         };
-        let is_caller = |it: &&Answer| it.peer().is_none() && it.question.form == Form::Inquiry;
-        let callers = answers.iter().filter(is_caller).flat_map(Answer::heard).filter(is_trusted);
+        let of_callers = answers.iter().filter(|it| it.is_of_caller());
+        let callers = of_callers.flat_map(Answer::heard).filter(is_trusted);
         let all = peers.iter().flat_map(|it| it.heard()).chain(callers);
         all.filter(|it| !it.greeting.is_searching()).collect()
     }
@@ -275,6 +287,56 @@ impl Search {
         }
     }
 
+    /// Finds the callers of other clusters. Once all peers have answered, only a later member can
+    /// still be of this node's cluster: one that takes this node or a peer for its live founder. It
+    /// counts until its gossip knows better, and is then trusted as a survivor.
+    fn sort_callers(&mut self, peers: &[&Answer], answers: &[Answer], now: Instant) {
+        let listed = peers.iter().flat_map(|it| it.greetings()).map(|it| it.address);
+        let listed: BTreeSet<_> = listed.chain([self.config.address]).collect();
+        let may_be_own = |caller: &Greeting| {
+            let names_listed = caller.heard_at.is_some_and(|at| listed.contains(&at));
+            let may_be_own = self.config.may_survive(caller) && names_listed;
+            planted!(may_be_own, self.config.flaw, SurvivorCountsAsStranger => false)
+        };
+        let all_answer = self.silent(peers).is_empty();
+        let all_answer = planted!(all_answer, self.config.flaw, StrangerHoldsFounding => false);
+        self.foreign.clear();
+        for answer in answers.iter().filter(|it| it.is_of_caller()) {
+            let at = answer.first_address().expect("a caller is asked at its address");
+            if answer.greetings().any(may_be_own) {
+                self.callers.insert(at, now);
+            } else if all_answer {
+                self.foreign.insert(at);
+            }
+        }
+        self.callers.retain(|_, called_at| now.since(*called_at) < CALL_COUNTS_FOR);
+    }
+
+    /// A caller that keeps this node from founding.
+    fn holding_caller(&self) -> Option<SocketAddr> {
+        self.callers.keys().copied().find(|at| !self.foreign.contains(at))
+    }
+
+    /// See [`Search::awaits_peers`]. Founders may also wait for a node that will only join them.
+    fn expects_founding(&self, peers: &[&Answer], heard: &[Heard<'_>]) -> bool {
+        let knows_past = self.is_orphaned || !self.pasts.is_empty();
+        let is_refused = peers.iter().any(|it| it.wrong_secret().is_some());
+        if self.config.founding != Founding::Unanimous || knows_past || is_refused {
+            return false;
+        }
+        self.is_founder(peers, heard)
+            || peers.iter().flat_map(|it| it.greetings()).any(Greeting::is_empty_founder)
+    }
+
+    /// The peers that have not answered in this round.
+    fn silent(&self, peers: &[&Answer]) -> Vec<String> {
+        let is_silent = |it: &&&Answer| {
+            let has_asked = it.first_address().is_some_and(|at| self.newcomers.contains_key(&at));
+            !has_asked && !it.is_complete(self.config.address)
+        };
+        peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect()
+    }
+
     fn join(&self, member: Heard<'_>) -> Decision {
         assert!(member.greeting.ring.is_founded(), "only a founded cluster takes new nodes");
         match member.greeting.settings.contradicts(&self.given.settings) {
@@ -298,7 +360,7 @@ impl Search {
         };
         let starting = heard.iter().find(starts).map(|it| Wait::Starting(it.at));
         let past = self.pasts.first().cloned().map(Wait::Past);
-        let called = self.callers.keys().next().copied().map(Wait::Called);
+        let called = self.holding_caller().map(Wait::Called);
         if let Some(wait) = past.or(called) {
             // The permission was given for a cluster without a past.
             self.permitted_at.take_if(|_| self.config.founding != Founding::Auto);
@@ -314,18 +376,19 @@ impl Search {
             // No permission could help it.
             return Ok(now);
         }
+        let is_earlier = |it: &Greeting| it.is_empty_founder() && it.node < self.config.node;
+        let has_earlier = peers.iter().flat_map(|it| it.greetings()).any(is_earlier);
+        if has_earlier && self.config.founding == Founding::Unanimous {
+            // That founder draws the secret, so the wait for it begins again.
+            self.permitted_at = self.permitted_at.and(Some(now));
+        }
         if let Some(since) = self.permitted_at {
             return Ok(since);
         }
         if self.config.founding == Founding::Explicit {
             return Err(Wait::NoOrder);
         }
-        let is_silent = |it: &&&Answer| {
-            let has_asked = it.first_address().is_some_and(|at| self.newcomers.contains_key(&at));
-            !has_asked && !it.is_complete(self.config.address)
-        };
-        let silent: Vec<_> =
-            peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect();
+        let silent = self.silent(peers);
         if planted!(silent.is_empty(), self.config.flaw, SilentPeerCountsAsEmpty => true) {
             Ok(*self.permitted_at.insert(now))
         } else {
@@ -336,17 +399,18 @@ impl Search {
     /// Whether the flags of this node make it one of the founders.
     fn is_founder(&self, peers: &[&Answer], heard: &[Heard<'_>]) -> bool {
         let node = self.config.node;
-        let mut counts = heard.iter().map(|it| it.greeting.settings.founders());
+        let greetings = || peers.iter().flat_map(|it| it.greetings());
         if self.given.asks_for_number {
             // It would take the default number, so no peer may have that one. No order reaches it.
-            return self.config.founding == Founding::Auto
-                && heard.iter().all(|it| it.greeting.node != node)
-                && counts.any(|founders| Some(founders) == self.given.founders);
+            return self.config.founding != Founding::Explicit
+                && greetings().all(|it| it.node != node)
+                && greetings().any(|it| Some(it.settings.founders()) == self.given.founders);
         }
         // Without the setting, the count comes from the peers, which a joining node lists too.
         // Node 1 knows it even before it has a directory.
-        let first = peers.iter().flat_map(|it| it.greetings()).filter(|it| it.node == NodeId(1));
-        let mut counts = counts.chain(first.map(|it| it.settings.founders()));
+        let first = greetings().filter(|it| it.node == NodeId(1));
+        let knowing = heard.iter().map(|it| it.greeting).chain(first);
+        let mut counts = knowing.map(|it| it.settings.founders());
         let is_beyond = !self.given.states_founders && counts.any(|founders| founders < node.0);
         !is_beyond && self.given.founders.is_some_and(|founders| node.0 <= founders)
     }

@@ -54,7 +54,11 @@ start() {
             --cluster-port 0 --lines-port 0 --http-port 0 --grpc-port 0 --patience-ms 60s \
             --data-dir "$scratch/data/$node" "$@" 2>"$scratch/log" >&2 &
         nodes="$nodes $!"
-        await "$node" $!
+    done
+    node=0
+    for process in $nodes; do
+        await "$node" "$process"
+        node=$((node + 1))
     done
 }
 

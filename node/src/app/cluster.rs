@@ -128,6 +128,13 @@ fn start_all(wanted: &Start, dir: &Path) -> Result<(), Failure> {
     }
     bar.finish_and_clear();
     await_leaders(&cluster, &cluster.tls.secure());
+    // A founder claims its directory only once all nodes run, and may fail then.
+    if let Some((node, _)) =
+        children.iter().find(|it| !cluster.nodes[it.0 as usize - 1].is_running())
+    {
+        stop_all(&cluster, &children);
+        return Err(format!("node {node}: it ended during the start; see its log").into());
+    }
     note_removals(&mut cluster, dir);
     announce(&cluster);
     // Nodes that ran before belong to another terminal.

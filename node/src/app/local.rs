@@ -235,6 +235,8 @@ impl LocalCluster {
     ) -> Result<Child, Failure> {
         let log_path = dir.join(format!("node{node}.log"));
         let log = OpenOptions::new().create(true).append(true).open(&log_path)?;
+        // The node inherits this lock: see `LocalNode::is_running`.
+        log.lock_shared()?;
         let said_before = log.metadata()?.len();
         let mut command = self.command(node)?;
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn()?;
@@ -254,11 +256,11 @@ impl LocalCluster {
 
     /// The command line of a node.
     fn command(&self, node: u32) -> Result<Command, Failure> {
-        let peers: Vec<_> = self.nodes.iter().filter(|other| other.node != node).collect();
-        let peers: Vec<_> =
-            peers.iter().map(|peer| format!("127.0.0.1:{}", peer.gossip_port)).collect();
         let this = &self.nodes[node as usize - 1];
         let is_new = !this.data_dir.join("node.toml").exists();
+        // An empty node may need the answers of all its peers, and a removed one never starts.
+        let peers = self.nodes.iter().filter(|it| it.node != node && !(is_new && it.removed));
+        let peers: Vec<_> = peers.map(|peer| format!("127.0.0.1:{}", peer.gossip_port)).collect();
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("serve");
         let mut flag = |name: &str, value: String| {
@@ -322,13 +324,12 @@ fn await_ready(child: &mut Child, patience: Duration) -> Result<(), String> {
     let stdout = child.stdout.take().expect("it was asked to be piped");
     let (tell, told) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
-        let mut line = String::new();
-        let _ = BufReader::new(stdout).read_line(&mut line);
-        let _ = tell.send(line);
+        let mut lines = BufReader::new(stdout).lines().map_while(Result::ok);
+        let _ = tell.send(lines.any(|line| line.contains("is ready")));
     });
     match told.recv_timeout(patience) {
-        Ok(line) if line.contains("is ready") => Ok(()),
-        Ok(_) => Err("it ended during the start; see its log".to_owned()),
+        Ok(true) => Ok(()),
+        Ok(false) => Err("it ended during the start; see its log".to_owned()),
         Err(_) => Err(format!("it does not serve after {} s; see its log", patience.as_secs())),
     }
 }
@@ -342,10 +343,11 @@ impl LocalNode {
         !is_outside || dir.join(format!("node{}", self.node)).exists()
     }
 
-    /// Whether a process holds its files.
+    /// Whether a process holds its files. One that waits for its peers has only its log.
     pub(crate) fn is_running(&self) -> bool {
-        let Ok(lock) = File::open(self.data_dir.join("lock")) else { return false };
-        matches!(lock.try_lock(), Err(TryLockError::WouldBlock))
+        let files = [self.data_dir.join("lock"), self.data_dir.with_extension("log")];
+        let mut files = files.iter().filter_map(|path| File::open(path).ok());
+        files.any(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
     }
 
     /// Whether the node runs and answers. A killed process may hold its files for a moment, and a

@@ -67,8 +67,8 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use driftless::disk::{self, Claim, Keeping};
-use driftless::link::Newcomer;
-use driftless::node::{Recovered, Stage};
+use driftless::link::{Newcomer, Reason};
+use driftless::node::{Recovered, Settled, Stage};
 use driftless::settings::{ExtraFlags, Extras, Flags, Recipe, RingSummary, Settings, find};
 use driftless::{NodeError, log, node, offline};
 use driftless_core::Keyspace;
@@ -316,15 +316,14 @@ fn serve(
     let runtime = runtime.map_err(NodeError::system("starting"))?;
     let context = runtime.enter();
     let mut stop = pin!(signals::of_node().map_err(NodeError::system("listening to signals"))?);
-    let (settings, joined) = if let Some((flags, membership)) = kept {
+    let Settled { settings, joined, waited } = if let Some((flags, membership)) = kept {
         let settings = Settings { membership, ..Settings::check_founded(&flags)? };
         set_up(&settings)?;
-        (settings, None)
+        Settled { settings, joined: None, waited: None }
     } else {
         let newcomer = Newcomer::with(&flags, &extras)?;
         set_up(&newcomer.settings)?;
-        let node = newcomer.settings.node.0;
-        let listens = |reason: &str| log::say(&format!("driftless node {node} {reason}"));
+        let listens = |reason: &Reason| announce_wait(&newcomer.settings, reason);
         let settling = node::settle(&newcomer, &extras, accept_loss, listens);
         let Some(settled) = runtime.block_on(node::unless_stopped(&mut stop, settling))? else {
             return Ok(());
@@ -343,14 +342,10 @@ fn serve(
             warn_of_outdated(&recovered.ring, &flags);
             advise(&joined.unwrap_or(recovered.ring), &flags, interactive);
         }
-        // Scripts start the next node after these first words.
-        Stage::Waiting(obstacle) => {
-            let name = name(settings, recovered);
-            log::say(&format!("{name} is ready for other nodes, but {obstacle}"));
-        }
+        Stage::Waiting(obstacle) => announce_need(settings, recovered.ring.last_node, &obstacle),
         Stage::Serving => announce(settings, recovered),
     };
-    let ended = runtime.block_on(node::run_with(settings, extras, claim, stop, report));
+    let ended = runtime.block_on(node::run_after(waited, settings, extras, claim, stop, report));
     drop(context);
     // The lookup of a peer's name may hang.
     runtime.shutdown_background();
@@ -447,10 +442,23 @@ fn allow_files() {
     }
 }
 
-fn name(settings: &Settings, recovered: &Recovered) -> String {
+fn name(settings: &Settings, last_node: u32) -> String {
     let node = settings.node.0;
     let name = settings.own.node_id.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
-    format!("driftless node {node} of {}{name}", recovered.ring.last_node.max(node))
+    format!("driftless node {node} of {}{name}", last_node.max(node))
+}
+
+fn announce_wait(settings: &Settings, Reason { text, awaits_peers }: &Reason) {
+    if *awaits_peers {
+        announce_need(settings, settings.shared.total_nodes, text);
+    } else {
+        log::say(&format!("driftless node {} {text}", settings.node.0));
+    }
+}
+
+/// Scripts start the next node after these first words.
+fn announce_need(settings: &Settings, last_node: u32, need: &impl std::fmt::Display) {
+    log::say(&format!("{} is ready for other nodes, but {need}", name(settings, last_node)));
 }
 
 fn announce(settings: &Settings, recovered: &Recovered) {
@@ -470,7 +478,7 @@ fn announce(settings: &Settings, recovered: &Recovered) {
     };
     log::say(&format!(
         "{} is ready: version {}, clients on {}, nodes on {}{}, data in {}, {} read in {:.1} s",
-        name(settings, recovered),
+        name(settings, recovered.ring.last_node),
         driftless_core::VERSION,
         settings.clients_at,
         settings.advertised,

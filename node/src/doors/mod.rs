@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub use context::Context;
-pub(crate) use lobby::{Cause, Door, Lobby};
+pub(crate) use lobby::{Cause, Closes, Door, Lobby};
 
 pub use crate::compat::doors::*;
 use crate::inbox::{Inbox, Note};

@@ -50,6 +50,15 @@ struct Round {
     objection: Option<String>,
 }
 
+/// Why a node with an empty data directory waits.
+#[derive(Clone, Debug, Default)]
+pub struct Reason {
+    /// The rest of a sentence about the node.
+    pub text: String,
+    /// See [`Search::awaits_peers`].
+    pub awaits_peers: bool,
+}
+
 /// A node with an empty data directory.
 #[derive(Debug)]
 pub struct Newcomer {
@@ -61,7 +70,7 @@ pub struct Newcomer {
     search: Mutex<Search>,
     begun: Instant,
     /// Why the node waits. It is empty until the first round has ended.
-    reason: watch::Sender<String>,
+    reason: watch::Sender<Reason>,
 }
 
 impl Newcomer {
@@ -121,7 +130,8 @@ impl Newcomer {
                         warn_after *= 2;
                         tracing::warn!(peers = self.settings.own.peers.join(","), "{reason}");
                     }
-                    self.reason.send_replace(reason);
+                    let awaits_peers = lock(&self.search).awaits_peers();
+                    self.reason.send_replace(Reason { text: reason, awaits_peers });
                 }
                 Decision::Refuse(refusal) => return Err(self.error_of(&refusal)),
                 _ => unreachable!("the core has the version of the node"),
@@ -142,7 +152,7 @@ impl Newcomer {
     }
 
     /// Why the node waits, if it has to answer other nodes meanwhile. See [`Search::listens`].
-    pub(crate) fn reason_to_listen(&self) -> Option<watch::Receiver<String>> {
+    pub(crate) fn reason_to_listen(&self) -> Option<watch::Receiver<Reason>> {
         lock(&self.search).listens().then(|| self.reason.subscribe())
     }
 

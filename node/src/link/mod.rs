@@ -45,7 +45,7 @@ use guard::{Greeting, Trust};
 pub(crate) use fingerprints::Fingerprints;
 pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
-pub use join::Newcomer;
+pub use join::{Newcomer, Reason};
 pub use lookup::resolve;
 pub(crate) use lookup::resolve_once;
 pub(crate) use membership::begin as first_membership;

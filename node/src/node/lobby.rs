@@ -7,9 +7,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Node;
 use super::ports::Ports;
-use crate::doors::{self, Cause, Context, Door, Doors, Lobby};
+use crate::doors::{self, Cause, Closes, Context, Door, Doors, Lobby};
 use crate::error::NodeError;
-use crate::link::Links;
+use crate::link::{Links, Reason};
 use crate::local_client::LocalClients;
 use crate::net::{self, BoundPort, Stream};
 use crate::runtime_settings::RuntimeSettings;
@@ -19,32 +19,57 @@ use crate::tls::Tls;
 /// Connections of nodes at the ports for clients that wait for their handshake.
 const MOST_WAITING: usize = 64;
 
-/// Answers at the ports of `settings` until `step` is ready, and closes them again before it
-/// returns. `reason` is the rest of a sentence about the node. `nodes` takes the connections of
-/// other nodes, unread. All of this runs on the calling thread.
+/// The ports at which a node has waited, and its guests there. Dropping it closes both.
+pub struct Waited {
+    ports: Ports,
+    engines: u8,
+    guests: Closes,
+}
+
+impl Waited {
+    /// The ports for the settings that the node has got, and the guests that stay. So no client
+    /// notices the end of the wait, unless the node has joined a cluster with other engines.
+    pub(super) async fn take_ports(
+        waited: Option<Self>,
+        settings: &Settings,
+        extras: &Extras,
+    ) -> Result<(Ports, Option<Closes>), NodeError> {
+        Ok(match waited.filter(|it| it.engines == settings.shared.engines) {
+            Some(it) => (it.ports.without_datagrams(settings).await?, Some(it.guests)),
+            None => (Ports::bind(settings, extras).await?, None),
+        })
+    }
+}
+
+/// Answers at the ports of `settings` until `step` is ready. `nodes` takes the connections of other
+/// nodes, unread. All of this runs on the calling thread.
 pub(super) async fn while_waiting<T>(
     settings: &Settings,
     extras: &Extras,
     tls: Arc<Tls>,
-    reason: watch::Receiver<String>,
+    reason: watch::Receiver<Reason>,
     nodes: mpsc::Sender<Stream>,
     step: impl Future<Output = T>,
-) -> Result<T, NodeError> {
+) -> Result<(T, Waited), NodeError> {
     let bound = Ports::bind(settings, extras).await?;
     let mut ports = bound.for_lobby()?;
-    ports.push((Door::Nodes, bound.nodes));
+    let failed = || NodeError::system("listening to clients");
+    ports.push((Door::Nodes, bound.nodes.share().map_err(failed())?));
     let runtime_settings = Arc::new(RuntimeSettings::new(settings));
     let lobby = Lobby::new(settings, runtime_settings, tls, nodes, Cause::Waiting(reason));
+    let guests = Closes(lobby.clone());
     tokio::select! {
         biased;
-        done = step => Ok(done),
-        error = lobby.serve(ports, None) => Err(NodeError::system("listening to clients")(error)),
+        done = step => Ok((done, Waited { ports: bound, engines: settings.shared.engines, guests })),
+        error = lobby.serve(ports, None) => Err(failed()(error)),
     }
 }
 
 /// The lobby of a node that loads. Dropping it closes its ports.
 pub(super) struct OpenLobby {
-    lobby: Arc<Lobby>,
+    lobby: Closes,
+    /// The lobby in which the node has waited before.
+    earlier: Option<Closes>,
     opens: oneshot::Sender<Opening>,
 }
 
@@ -58,7 +83,11 @@ struct Opening {
 
 impl Node {
     /// Starts the thread of the doors, with the lobby.
-    pub(super) fn open_lobby(&self, ports: &Ports) -> Result<OpenLobby, NodeError> {
+    pub(super) fn open_lobby(
+        &self,
+        ports: &Ports,
+        earlier: Option<Closes>,
+    ) -> Result<OpenLobby, NodeError> {
         let ports = ports.for_lobby()?;
         let engines = self.inboxes.clone();
         let mut passed = self.settings.http_with_nodes.then(|| self.links.http_connections());
@@ -67,7 +96,7 @@ impl Node {
         let cause = Cause::Loading(self.status.clone());
         let lobby = Lobby::new(&self.settings, shared, self.tls.clone(), nodes, cause);
         let (opens, mut opening) = oneshot::channel();
-        let open = OpenLobby { lobby: lobby.clone(), opens };
+        let open = OpenLobby { lobby: Closes(lobby.clone()), earlier, opens };
         let links = self.links.clone();
         let serve = async move {
             net::spawn(greet_nodes(links, calls));
@@ -95,14 +124,16 @@ impl Node {
     /// Opens the doors in place of the lobby. They close when the returned sender is dropped.
     pub(super) fn open_doors(
         &self,
-        OpenLobby { lobby, opens }: OpenLobby,
+        OpenLobby { lobby, earlier, opens }: OpenLobby,
         doors: Doors,
         sentinel: Option<BoundPort>,
         seeds: mpsc::Sender<SocketAddr>,
     ) -> oneshot::Sender<()> {
         let context = self.context(seeds);
         doors::early_writes::hold(&self.status, &self.settings);
-        lobby.admit(context.clone(), &self.inboxes);
+        for Closes(lobby) in earlier.iter().chain([&lobby]) {
+            lobby.admit(context.clone(), &self.inboxes);
+        }
         self.status.loading.end();
         let (open, closed) = oneshot::channel();
         // The thread ends earlier only by a panic, which is in the log.
@@ -169,10 +200,10 @@ mod tests {
         };
         let settings = Settings::check(&flags).unwrap();
         let extras = Extras::check(&ExtraFlags::default()).unwrap();
-        let (tell, reason) = watch::channel("waits".to_owned());
+        let (tell, reason) = watch::channel(Reason::default());
         let (nodes, mut calls) = mpsc::channel(1);
         let step = async {
-            tell.send_replace("waits for a founding".to_owned());
+            tell.send_modify(|it| it.text = "waits for a founding".to_owned());
             let redis = settings.clients_at;
             let http = settings.http_at.unwrap();
             let get = |path| format!("GET {path} HTTP/1.0\r\n\r\n");
@@ -202,7 +233,7 @@ mod tests {
         runtime.block_on(async {
             let tls = Tls::new(&settings).unwrap();
             let waited = while_waiting(&settings, &extras, tls, reason, nodes, step);
-            let mut guest = Box::pin(waited).await.unwrap();
+            let (mut guest, _) = Box::pin(waited).await.unwrap();
             Ports::bind(&settings, &extras).await.unwrap();
             assert_eq!(guest.read(&mut [0]).await.unwrap(), 0, "guests are disconnected");
         });

@@ -45,6 +45,15 @@ impl Ports {
         Ok(Self { clients, doors, sentinel, nodes, gossip })
     }
 
+    /// The same ports, without the gossip that has piled up while the node waited.
+    pub(super) async fn without_datagrams(self, settings: &Settings) -> Result<Self, NodeError> {
+        let Self { clients, doors, sentinel, nodes, gossip } = self;
+        drop(gossip);
+        let at = settings.nodes_at;
+        let gossip = Datagrams::bind(at).await.map_err(refused("gossip-port", at))?;
+        Ok(Self { clients, doors, sentinel, nodes, gossip })
+    }
+
     /// A second handle of each port for clients.
     pub(super) fn for_lobby(&self) -> Result<Vec<(Door, BoundPort)>, NodeError> {
         let Doors { redis, cluster, lines, http, grpc, .. } = &self.doors;

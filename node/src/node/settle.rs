@@ -7,16 +7,26 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::lobby::while_waiting;
+use super::lobby::{Waited, while_waiting};
 use crate::disk::{self, Identity};
 use crate::error::NodeError;
-use crate::link::Newcomer;
+use crate::link::{Newcomer, Reason};
 use crate::settings::{Extras, RingSummary, Settings};
 
 /// Connections of other nodes that wait for their handshake.
 const MOST_WAITING: usize = 64;
 /// Time between two looks at the data directory.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// What a node with an empty directory runs with.
+pub struct Settled {
+    /// Its settings.
+    pub settings: Settings,
+    /// The ring of the cluster, if it joins one.
+    pub joined: Option<RingSummary>,
+    /// Its ports, if it has had to wait.
+    pub waited: Option<Waited>,
+}
 
 /// Like [`Newcomer::settle_with_ring`]. But unless the node founds by itself, its ports are open
 /// while it waits: for probes, for other founders, and for `driftless found`. `listens` gets the
@@ -27,8 +37,8 @@ pub async fn settle(
     newcomer: &Newcomer,
     extras: &Extras,
     accepts_loss: bool,
-    listens: impl FnOnce(&str),
-) -> Result<Option<(Settings, Option<RingSummary>)>, NodeError> {
+    listens: impl FnOnce(&Reason),
+) -> Result<Option<Settled>, NodeError> {
     tokio::select! {
         biased;
         appeared = await_identity(newcomer, accepts_loss) => appeared.map(|()| None),
@@ -49,18 +59,21 @@ async fn await_identity(newcomer: &Newcomer, accepts_loss: bool) -> Result<(), N
 async fn search(
     newcomer: &Newcomer,
     extras: &Extras,
-    listens: impl FnOnce(&str),
-) -> Result<(Settings, Option<RingSummary>), NodeError> {
+    listens: impl FnOnce(&Reason),
+) -> Result<Settled, NodeError> {
+    let at_once = |(settings, joined)| Settled { settings, joined, waited: None };
     let Some(mut reason) = newcomer.reason_to_listen() else {
-        return newcomer.settle_with_ring().await;
+        return newcomer.settle_with_ring().await.map(at_once);
     };
     let mut settling = pin!(newcomer.settle_with_ring());
     // A node that finds its cluster at once opens its ports only once.
     tokio::select! {
         biased;
-        settled = &mut settling => return settled,
+        settled = &mut settling => return settled.map(at_once),
         _ = reason.changed() => (),
     }
+    // A wrong setting is named now, and not after the wait.
+    newcomer.settings.check_effects(extras)?;
     let first_reason = reason.borrow().clone();
     let (nodes, streams) = mpsc::channel(MOST_WAITING);
     let step = async {
@@ -71,5 +84,8 @@ async fn search(
             settled = settling => settled,
         }
     };
-    while_waiting(&newcomer.settings, extras, newcomer.tls.clone(), reason, nodes, step).await?
+    let tls = newcomer.tls.clone();
+    let (settled, waited) =
+        while_waiting(&newcomer.settings, extras, tls, reason, nodes, step).await?;
+    settled.map(|(settings, joined)| Settled { settings, joined, waited: Some(waited) })
 }

@@ -391,9 +391,9 @@ Extras {
     allow_no_backups: bool = false,
         env "DRIFTLESS_ALLOW_NO_BACKUPS", value "BOOL";
     [CLUSTER]
-    /// When founders with empty data directories begin a cluster: auto; unanimous, once all peers
-    /// answer; or explicit, after `driftless found`
-    founding: Founding = Founding::Auto,
+    /// When founders with empty data directories begin a cluster: unanimous, once all peers answer;
+    /// auto, at once; or explicit, after `driftless found`
+    founding: Founding = Founding::default(),
         env "DRIFTLESS_FOUNDING", value "WHEN";
     [NODE]
     /// Join again with this data directory after `driftless ring remove`

@@ -4,8 +4,9 @@
 //! **`NoSecondFounding`**: no node decides to found while the directory of one of its peers shows a
 //! past that it could have known. A node that founds by itself could have known it if that peer has
 //! replied since. Any other node has to find out, and the operator names all peers. Nor do wiped
-//! voters found a ring right after a survivor has called one of them. Finds: `PastForgotten`,
-//! `SilentPeerCountsAsEmpty`, `SurvivorHoldsNothing`.
+//! voters found a ring right after a survivor has called one of them, or decide to while it names
+//! one of them as alive. Finds: `PastForgotten`, `SilentPeerCountsAsEmpty`, `SurvivorHoldsNothing`,
+//! `SurvivorCountsAsStranger`.
 //!
 //! **`FoundsByOrder`**: with `--founding explicit`, a node decides to found only after an order has
 //! reached its process, and that order has heard every founder. Finds: `FoundsWithoutOrder`.
@@ -14,7 +15,10 @@
 //! that cluster has a founder. Finds: `SilentPeerCountsAsRemoved`.
 //!
 //! **`StartEnds`**: once all faults are over, empty nodes found a cluster, and wiped ones return to
-//! theirs.
+//! theirs, even if another cluster keeps calling. Finds: `StrangerHoldsFounding`.
+//!
+//! **`HealthyInFirstStart`**: a founder that waits by default is healthy until a cluster is
+//! founded, so a script can start the next one. No node is once a peer has shown it a past.
 //!
 //! **`KnowsItsCluster`**: after a handshake, a node takes no member of its cluster for a stranger,
 //! and no node with another secret for a member. Finds: `ForeignNodeUnnoticed`.
@@ -34,6 +38,7 @@ const NO_SECOND_FOUNDING: &str = "NoSecondFounding";
 const FOUNDS_BY_ORDER: &str = "FoundsByOrder";
 const NOT_CAPTURED: &str = "NotCaptured";
 const START_ENDS: &str = "StartEnds";
+const HEALTHY_IN_FIRST_START: &str = "HealthyInFirstStart";
 const KNOWS_ITS_CLUSTER: &str = "KnowsItsCluster";
 const ONE_NUMBER_EACH: &str = "OneNumberEach";
 const BEGINS_WHEN_FIT: &str = "BeginsWhenFit";
@@ -54,6 +59,8 @@ pub(crate) struct Witnessed {
     replies: BTreeMap<usize, Instant>,
     /// The hosts that had replied to the last order that has reached it.
     order: Option<BTreeSet<usize>>,
+    /// Whether a survivor has replied in this round that it takes a peer for its live founder.
+    is_missed: bool,
 }
 
 /// A peer whose directory shows a past.
@@ -65,12 +72,35 @@ pub(crate) struct Past {
 
 impl Witnessed {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { since: now, replies: BTreeMap::new(), order: None }
+        Self { since: now, replies: BTreeMap::new(), order: None, is_missed: false }
     }
 
     /// The process has received a reply that a host made at this time.
     pub(crate) fn replied(&mut self, host: usize, at: Instant) {
         self.replies.insert(host, at);
+    }
+
+    /// A survivor that has called the process takes one of its peers for a live founder.
+    pub(crate) fn missed_by_survivor(&mut self) {
+        self.is_missed = true;
+    }
+
+    /// Judges the health of the process after a round that ends in a wait. `is_first_start`: it is
+    /// a founder with the default setting, and no cluster was ever founded.
+    pub(crate) fn waits(
+        &mut self,
+        is_healthy: bool,
+        is_first_start: bool,
+        mut pasts: impl Iterator<Item = Past>,
+    ) -> Result<(), Violation> {
+        self.is_missed = false;
+        if is_healthy && pasts.any(|past| self.was_shown(&past)) {
+            return Err(violation(HEALTHY_IN_FIRST_START, "is healthy, but a peer shows a past"));
+        }
+        if !is_healthy && is_first_start {
+            return Err(violation(HEALTHY_IN_FIRST_START, "only awaits peers, but is not healthy"));
+        }
+        Ok(())
     }
 
     /// An order has reached the process. `heard`: the hosts that had replied to that order.
@@ -93,9 +123,11 @@ impl Witnessed {
                 "founds without an order that all founders answered",
             ));
         }
+        if self.is_missed {
+            return Err(violation(NO_SECOND_FOUNDING, "founds, although a survivor has replied"));
+        }
         let was_knowable = |past: &Past| {
-            let has_replied = self.replies.get(&past.host).is_some_and(|at| past.since < *at);
-            has_replied || (founding != Founding::Auto && past.since < self.since)
+            self.was_shown(past) || (founding != Founding::Auto && past.since < self.since)
         };
         match pasts.find(was_knowable) {
             Some(past) => {
@@ -104,6 +136,10 @@ impl Witnessed {
             }
             None => Ok(()),
         }
+    }
+
+    fn was_shown(&self, past: &Past) -> bool {
+        self.replies.get(&past.host).is_some_and(|at| past.since < *at)
     }
 }
 

@@ -164,6 +164,8 @@ const WITNESSES: &[Witness] = &[
     witness!(PastForgotten, "NoSecondFounding"),
     witness!(SilentPeerCountsAsRemoved, "NotCaptured"),
     witness!(SurvivorHoldsNothing, "NoSecondFounding"),
+    witness!(SurvivorCountsAsStranger, "NoSecondFounding"),
+    witness!(StrangerHoldsFounding, "StartEnds"),
     witness!(ReservationForgotten, "OneNumberEach"),
     witness!(ForeignNodeUnnoticed, "KnowsItsCluster"),
     witness!(RepairersNotAwaited, "BeginsWhenFit"),

@@ -193,13 +193,10 @@ impl Nemesis {
         }
     }
 
-    /// Ends all faults, and does what the waiting nodes ask for.
+    /// Ends all faults, and does what the waiting nodes ask for. Another cluster goes on calling.
     fn heal(&mut self, world: &mut World) {
         if !std::mem::replace(&mut self.has_healed, true) {
             world.note(0, "sees the faults end");
-            for stranger in &mut world.hosts[world.plan.nodes..] {
-                stranger.stop(NEVER);
-            }
             for host in &mut world.hosts {
                 host.orphaned_since = None;
                 host.is_misconfigured = false;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use driftless_core::NodeId;
 use driftless_core::rng::Chance;
-use driftless_core::start::{Founding, SharedSettings, StartConfig, Target};
+use driftless_core::start::{Founding, Greeting, SharedSettings, StartConfig, Target};
 
 use crate::planted::flaws;
 
@@ -80,6 +80,17 @@ impl Plan {
     /// The voters of the first ring.
     pub(super) fn voters(&self) -> std::ops::Range<usize> {
         0..self.founders.min(3)
+    }
+
+    /// Whether the sender has the ring of the installation, and is none of its first voters.
+    pub(super) fn is_later_member(&self, sender: &Greeting) -> bool {
+        (self.voters().end..self.nodes).contains(&host_at(sender.address)) && sender.ring.epoch > 0
+    }
+
+    /// Whether a later member replies that a listed host is its lowest live member.
+    pub(super) fn misses_founder(&self, reply: &Greeting) -> bool {
+        let names_listed = reply.heard_at.is_some_and(|at| self.listed().contains(&host_at(at)));
+        self.is_later_member(reply) && reply.ring.has_first && names_listed
     }
 
     /// The settings of a node on a host.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::start::{
-    Action, Answer, Decision, Form, Greeting, Order, Outcome, Progress, Refusal, Reply, RingFacts,
-    Search, Vetting,
+    Action, Answer, Decision, Form, Founding, Greeting, Order, Outcome, Progress, Refusal, Reply,
+    RingFacts, Search, Vetting,
 };
 use driftless_core::{Instant, Span};
 
@@ -48,6 +48,8 @@ pub(super) struct World {
     pub(super) hosts: Vec<Host>,
     pub(super) operator: Option<Operator>,
     pub(super) trace: Vec<String>,
+    /// Whether the installation has ever had a ring.
+    has_founded: bool,
     network: Network,
     /// For what nodes draw, and for the time that they load.
     chance: Chance,
@@ -69,6 +71,7 @@ impl World {
             hosts: (0..plan.nodes).map(&mut host).collect(),
             operator: None,
             trace: vec![format!("{plan:?}")],
+            has_founded: false,
             network: Network::new(Chance::new(seed, 1)),
             chance,
             seed,
@@ -137,7 +140,7 @@ impl World {
                 if searching.wait.replace(wait.clone()).as_ref() != Some(&wait) {
                     self.note(host, &wait.to_string());
                 }
-                Ok(())
+                self.judge_health(host)
             }
             Decision::Found { follows } => {
                 self.note(host, "decides to found");
@@ -153,7 +156,8 @@ impl World {
         }
     }
 
-    fn judge_founder(&mut self, host: usize) -> Result<(), Violation> {
+    /// The peers whose directories show a past.
+    fn pasts(&self) -> Vec<Past> {
         let past = |at: usize| {
             let Host { files, orphaned_since, .. } = &self.hosts[at];
             Some(Past {
@@ -161,8 +165,21 @@ impl World {
                 since: files.as_ref().map_or(*orphaned_since, |it| it.past_since)?,
             })
         };
+        self.plan.listed().filter_map(past).collect()
+    }
+
+    fn judge_health(&mut self, host: usize) -> Result<(), Violation> {
+        let is_default = self.hosts[host].config.founding == Founding::default();
+        let is_first_start = is_default && host < self.plan.founders && !self.has_founded;
+        let pasts = self.pasts();
+        let searching = self.hosts[host].searching().expect("it waits");
+        let is_healthy = call!(Search::awaits_peers(&searching.search));
+        searching.witnessed.waits(is_healthy, is_first_start, pasts.into_iter())
+    }
+
+    fn judge_founder(&mut self, host: usize) -> Result<(), Violation> {
         let founding = self.hosts[host].config.founding;
-        let pasts: Vec<_> = self.plan.listed().filter_map(past).collect();
+        let pasts = self.pasts();
         let witnessed = &self.hosts[host].searching().expect("it has just decided").witnessed;
         witnessed.founds(founding, self.plan.founders, pasts.into_iter())
     }
@@ -292,8 +309,7 @@ impl World {
             call!(Search::called(&mut searching.search, theirs, now));
         }
         // A sole founder connects to nobody, so nothing can hold it.
-        let is_later = (self.plan.voters().end..self.plan.nodes).contains(&host_at(theirs.address));
-        let survives = is_later && theirs.ring.epoch > 0 && self.plan.founders > 1;
+        let survives = self.plan.is_later_member(theirs) && self.plan.founders > 1;
         let running = self.hosts[host].running()?;
         if survives && running.survivor == SurvivorCall::None {
             running.survivor = SurvivorCall::At(now);
@@ -371,6 +387,7 @@ impl World {
         let files = self.hosts[0].files.as_mut().expect("it serves");
         files.ring = Some(ring);
         files.past_since = Some(now);
+        self.has_founded = true;
         self.note(0, &format!("founds ring {}", ring.id));
         Ok(())
     }
@@ -423,6 +440,9 @@ impl World {
                 };
                 if let Some(reply) = reply.filter(|_| is_inquiry) {
                     searching.witnessed.replied(receiver, made_at);
+                    if self.plan.misses_founder(&reply) {
+                        searching.witnessed.missed_by_survivor();
+                    }
                     searching.greetings.insert(receiver, *reply);
                 }
                 searching.round.answers.push(answer);

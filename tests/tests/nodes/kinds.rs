@@ -97,6 +97,7 @@ fn founders_with_different_eventual_keyspaces_refuse_each_other() {
         cluster.kill(at);
         cluster.wipe(at);
     }
+    cluster.found_at_once();
     cluster.restart(0);
     log_of_start(&cluster, 0, 2);
     let peer = cluster.nodes_address(0).to_string();

@@ -388,7 +388,8 @@ fn only_a_certificate_with_the_name_of_a_node_makes_a_node() {
 
     let theirs = arguments(&elsewhere, &authority, &client);
     let peer = cluster.nodes_address(0).to_string();
-    let mut other = start(1, &theirs, &["--tls-clients=require", "--peers", &peer]);
+    let mut other =
+        start(1, &theirs, &["--tls-clients=require", "--founding=auto", "--peers", &peer]);
     until("it is refused", || cluster.log(0).contains("NotValidForName").then_some(()));
     until("it stays alone", || other.log(0).contains("node 1 of 1 is ready").then_some(()));
     let warns = |cluster: &Cluster| cluster.log(0).contains("set tls-node-names");
@@ -476,7 +477,7 @@ fn a_node_refuses_peers_with_invalid_certificates() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
         let at = listener.local_addr().expect("it is bound").to_string();
         let answer = std::thread::spawn(move || answer_as(&own, &listener));
-        let _cluster = start(1, &arguments, &["--peers", &at]);
+        let _cluster = start(1, &arguments, &["--founding=auto", "--peers", &at]);
         let refused = answer.join().expect("it does not panic").expect_err("the node refuses it");
         let why = refused.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
         assert_eq!(why, Some(&rustls::Error::AlertReceived(alert)), "{refused}");

@@ -16,7 +16,7 @@ use crate::status::Health;
 
 /// What a probe demands of a node beyond serving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Demand {
+pub(super) enum Demand {
     /// Not even that, while a first founding waits for another founder.
     NothingInFounding,
     Nothing,
@@ -24,6 +24,23 @@ enum Demand {
     /// or left it behind for lack of space.
     HasCaughtUp,
     IsCaughtUp,
+}
+
+impl Demand {
+    /// The demand of `/health/ready` with a query.
+    pub(super) fn of(query: Option<&str>) -> Self {
+        let has = |name: &str| {
+            let mut pairs = query.unwrap_or_default().split('&');
+            pairs.any(|pair| pair.strip_suffix("=true").unwrap_or(pair) == name)
+        };
+        if has("after-catch-up") {
+            Self::HasCaughtUp
+        } else if has("or-founding") {
+            Self::NothingInFounding
+        } else {
+            Self::Nothing
+        }
+    }
 }
 
 /// `GET /health/live`: the process answers.
@@ -38,18 +55,7 @@ pub(super) async fn ready(
     State(context): State<Arc<Context>>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let has = |name: &str| {
-        let mut pairs = query.as_deref().unwrap_or_default().split('&');
-        pairs.any(|pair| pair.strip_suffix("=true").unwrap_or(pair) == name)
-    };
-    let demand = if has("after-catch-up") {
-        Demand::HasCaughtUp
-    } else if has("or-founding") {
-        Demand::NothingInFounding
-    } else {
-        Demand::Nothing
-    };
-    answer(&context, demand).await
+    answer(&context, Demand::of(query.as_deref())).await
 }
 
 /// `GET /health/caught-up`: whether this node can stand in for another one that stops.

@@ -12,6 +12,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::json;
 
+use super::health::Demand;
 use super::problem::Problem;
 use super::{builder, cluster, pages};
 use crate::doors::hang_up::Draining;
@@ -20,7 +21,8 @@ use crate::local_client::CommandError;
 use crate::net;
 
 const LIVE: &str = "/health/live";
-const PROBES: [&str; 3] = ["/health", "/health/ready", "/health/caught-up"];
+const CAUGHT_UP: &str = "/health/caught-up";
+const PROBES: [&str; 3] = ["/health", "/health/ready", CAUGHT_UP];
 
 /// Serves a guest, here or at the real door.
 pub(in crate::doors) async fn serve_guest(lobby: &Lobby, mut guest: Guest) {
@@ -80,13 +82,18 @@ fn answer(lobby: &Lobby, request: &Request<Incoming>) -> Response {
     match request.uri().path() {
         LIVE => Json(json!({"status": "ok", "node_id": name})).into_response(),
         path if PROBES.contains(&path) => {
-            let body = json!({
-                "status": "not ready",
+            let mut body = json!({
+                "status": "founding",
                 "node_id": name,
                 "partitions_without_leader": [],
                 "partitions_under_replicated": [],
-                "reason": lobby.reason(),
             });
+            let excuses = Demand::of(request.uri().query()) == Demand::NothingInFounding;
+            if excuses && path != CAUGHT_UP && lobby.awaits_peers() {
+                return Json(body).into_response();
+            }
+            body["status"] = "not ready".into();
+            body["reason"] = lobby.reason().into();
             (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }
         "/" => refusal().page(),

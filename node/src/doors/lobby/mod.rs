@@ -26,6 +26,7 @@ use super::context::{Connection, Context};
 use super::mixed::{self, Protocol};
 use super::{ACCEPT_PAUSE, grpc, http, lines};
 use crate::inbox::Inbox;
+use crate::link::Reason;
 use crate::net::{self, BoundPort, Claimant, Detached, Listener, Stream, TcpStream};
 use crate::runtime_settings::RuntimeSettings;
 use crate::settings::Settings;
@@ -61,8 +62,8 @@ pub(crate) enum Door {
 pub(crate) enum Cause {
     /// The node loads, and then admits the guests.
     Loading(Arc<NodeStatus>),
-    /// The node waits for something else, which this phrase names. No request waits with it.
-    Waiting(watch::Receiver<String>),
+    /// The node has an empty directory. Requests wait with it only while it awaits its peers.
+    Waiting(watch::Receiver<Reason>),
 }
 
 /// The lobby of a node.
@@ -109,14 +110,13 @@ impl Lobby {
     }
 
     /// Accepts guests at these ports, and those that the port for nodes has `passed` on. Dropping
-    /// the future closes the ports, and disconnects all guests unless they were admitted. It
-    /// returns only if it cannot listen.
+    /// the future closes the ports, and the guests stay: see [`Closes`]. It returns only if it
+    /// cannot listen.
     pub(crate) async fn serve(
         self: &Arc<Self>,
         ports: Vec<(Door, BoundPort)>,
         passed: Option<&mut mpsc::Receiver<Detached>>,
     ) -> io::Error {
-        let _closes = Closes(self);
         let mut accepting = Vec::new();
         for (door, port) in ports {
             match port.listen() {
@@ -137,8 +137,13 @@ impl Lobby {
     pub(super) fn reason(&self) -> String {
         match &self.cause {
             Cause::Loading(status) => format!("this node {}", status.loading),
-            Cause::Waiting(reason) => format!("this node {}", *reason.borrow()),
+            Cause::Waiting(reason) => format!("this node {}", reason.borrow().text),
         }
+    }
+
+    /// See [`Reason::awaits_peers`].
+    pub(super) fn awaits_peers(&self) -> bool {
+        matches!(&self.cause, Cause::Waiting(reason) if reason.borrow().awaits_peers)
     }
 
     /// The error for a command.
@@ -169,7 +174,12 @@ impl Lobby {
 
     /// How long a request may wait before the next look at it. `None`: its time is over.
     fn time_left(&self, urgency: Urgency, arrived_at: Instant) -> Option<Duration> {
-        let Cause::Loading(status) = &self.cause else { return None };
+        let patience = Duration::from_millis(self.settings.own.patience_ms);
+        let patience = patience.saturating_sub(arrived_at.elapsed());
+        let Cause::Loading(status) = &self.cause else {
+            let waits = urgency == Urgency::Patient && self.awaits_peers();
+            return Some(patience).filter(|left| waits && !left.is_zero());
+        };
         let takes_long = || status.loading.reading().is_some_and(|it| it.all_bytes > MOMENT_BYTES);
         // Like Redis, a standalone node says soon that it is loading.
         let has_files = || status.loading.reading().is_some_and(|it| it.all_bytes > 0);
@@ -178,12 +188,9 @@ impl Lobby {
         let left = match urgency {
             Urgency::AtOnce if takes_long() => Duration::ZERO,
             Urgency::AtOnce => MOMENT.saturating_sub(self.opened_at.elapsed()).min(LOOK_EVERY),
-            Urgency::Patient => {
-                let patience = Duration::from_millis(self.settings.own.patience_ms);
-                let left = patience.saturating_sub(arrived_at.elapsed());
-                // It may find its files only after the request has arrived.
-                if is_standalone { left.min(LOOK_EVERY) } else { left }
-            }
+            // It may find its files only after the request has arrived.
+            Urgency::Patient if is_standalone => patience.min(LOOK_EVERY),
+            Urgency::Patient => patience,
         };
         Some(left).filter(|left| !left.is_zero())
     }
@@ -313,9 +320,10 @@ impl Lobby {
 }
 
 /// Disconnects the guests when it is dropped, unless they were admitted.
-struct Closes<'a>(&'a Lobby);
+#[derive(Debug)]
+pub(crate) struct Closes(pub(crate) Arc<Lobby>);
 
-impl Drop for Closes<'_> {
+impl Drop for Closes {
     fn drop(&mut self) {
         self.0.state.send_modify(|state| {
             if matches!(state, State::Open) {

@@ -47,6 +47,9 @@ enum Action {
     /// The same for `driftless health` and `status`, which want the reason at once.
     Refuse,
     DemandLogin,
+    /// The same for `driftless health`, which then needs the HTTP port.
+    ReferToProbes(u16),
+    Pong,
     Login,
     Hello(Proto),
     Select,
@@ -110,6 +113,10 @@ impl Conversation for Client<'_> {
                 return Replied::Refused(used);
             }
             Action::DemandLogin => reply.error("NOAUTH Authentication required."),
+            Action::ReferToProbes(port) => reply.error_format(format_args!(
+                "NOAUTH Authentication required. See the probes at HTTP port {port}"
+            )),
+            Action::Pong => reply.simple("PONG"),
             Action::Login | Action::Select | Action::Label | Action::Quit => reply.ok(),
             Action::Hello(proto) => self.hello(proto, reply),
             Action::Info => reply.verbatim(&self.info(&without_prefix(&args).1)),
@@ -122,6 +129,7 @@ impl Conversation for Client<'_> {
             Action::Label => self.prelude.add(&bytes[..used], false),
             Action::Quit => return Replied::Last,
             Action::Wait | Action::Refuse | Action::DemandLogin | Action::Info => (),
+            Action::ReferToProbes(_) | Action::Pong => (),
         }
         Replied::Answered(used)
     }
@@ -151,11 +159,21 @@ impl Client<'_> {
                 Some(Action::DemandLogin)
             }
             "info" => Some(Action::Info),
+            "ping" if args.len() == 1 && self.lobby.awaits_peers() => Some(self.ping(is_probe)),
             "select" if may_greet && selected(&args).is_ok() => Some(Action::Select),
             "client|setinfo" | "client|setname" if may_greet => Some(Action::Label),
             _ => None,
         };
         action.unwrap_or(if is_probe { Action::Refuse } else { Action::Wait })
+    }
+
+    /// `PING` before a first founding. A script may start the next founder only after its reply.
+    fn ping(&self, is_probe: bool) -> Action {
+        match self.lobby.settings.http_port() {
+            _ if self.is_admitted => Action::Pong,
+            port @ 1.. if is_probe => Action::ReferToProbes(port),
+            _ => Action::DemandLogin,
+        }
     }
 
     /// `AUTH [user] password`.

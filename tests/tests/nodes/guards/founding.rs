@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::cluster::{AT_ONCE, Cluster, binary, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use driftless_tests::ring;
@@ -91,7 +91,7 @@ fn an_order_changes_nothing_while_a_founder_is_silent_or_differs() {
 #[test]
 fn an_order_completes_a_founding_that_has_begun() {
     let mut cluster = Cluster::reserved(3);
-    cluster.set_founders(&[]);
+    cluster.set_founders(&[AT_ONCE]);
     cluster.restart(0);
     cluster.set_founders(EXPLICIT);
     (1..3).for_each(|at| cluster.spawn(at));
@@ -166,6 +166,43 @@ fn a_wiped_explicit_founder_joins_without_an_order() {
     assert_kept(&cluster, 0);
 }
 
+#[test]
+fn a_majority_of_founders_without_their_volumes_hides_no_cluster() {
+    let mut cluster = Cluster::start(5, &["--patience-ms=200"]);
+    write(&cluster, 0);
+    (0..5).for_each(|at| cluster.await_caught_up(at));
+    (0..5).for_each(|at| cluster.kill(at));
+    let volumes: Vec<_> = (0..3).map(|at| cluster.data_dir(at).with_extension("volume")).collect();
+    for (at, volume) in volumes.iter().enumerate() {
+        fs::rename(cluster.data_dir(at), volume).unwrap();
+        cluster.restart(at);
+    }
+    let silent = format!("from {} and {},", cluster.nodes_address(3), cluster.nodes_address(4));
+    for at in 0..3 {
+        until("it waits for the other two alone", || {
+            let read = connect(&cluster.url(at)).ok()?.get::<_, Option<String>>("key");
+            read.unwrap_err().to_string().find(&silent)
+        });
+        assert!(!cluster.data_dir(at).exists());
+    }
+    for (at, volume) in volumes.iter().enumerate() {
+        fs::rename(volume, cluster.data_dir(at)).unwrap();
+    }
+    (3..5).for_each(|at| cluster.restart(at));
+    assert_kept(&cluster, 0);
+}
+
+#[test]
+fn a_founder_without_a_number_becomes_the_first_node() {
+    let mut cluster = Cluster::reserved(3);
+    cluster.set_founders(&[]);
+    let peers = format!("{},{}", cluster.nodes_address(1), cluster.nodes_address(2));
+    cluster.set_arguments(0, &["--peers", &peers]);
+    (0..3).for_each(|at| cluster.spawn(at));
+    write(&cluster, 0);
+    await_log(&cluster, 0, "node 1 of 3 is ready: ");
+}
+
 /// These are the settings that the chart gives its pods.
 #[test]
 fn a_unanimous_founder_founds_by_itself_but_not_while_a_peer_is_silent() {
@@ -175,7 +212,6 @@ fn a_unanimous_founder_founds_by_itself_but_not_while_a_peer_is_silent() {
         let number = (at + 1).to_string();
         let flags = ["--node-num", &number, "--total-nodes", "1", "--peers", &peers.join(",")];
         cluster.set_arguments(at, &flags);
-        cluster.set_variable(at, "DRIFTLESS_FOUNDING", "unanimous");
         cluster.spawn(at);
     }
     write(&cluster, 0);
@@ -218,7 +254,7 @@ fn a_wiped_founder_returns_although_its_only_peer_was_retired() {
         cluster.restart(at);
         cluster.await_caught_up(at);
     }
-    for founding in ["auto", "explicit"] {
+    for founding in ["auto", "unanimous", "explicit"] {
         lose_disk(&mut cluster, 2);
         cluster.set_variable(2, "DRIFTLESS_FOUNDING", founding);
         cluster.spawn(2);

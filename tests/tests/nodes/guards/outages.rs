@@ -109,6 +109,7 @@ fn a_founder_names_the_nodes_that_it_waits_for() {
         cluster.wipe(at);
         std::fs::remove_file(cluster.log_path(at)).unwrap();
     }
+    cluster.found_at_once();
     cluster.restart(0);
     await_log(&cluster, 0, "node 1 of 3 is ready for other nodes, but waits for nodes 2, 3\n");
     cluster.restart(1);

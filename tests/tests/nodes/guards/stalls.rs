@@ -76,6 +76,7 @@ fn the_name_of_a_dead_peer_delays_no_start() {
 fn status_names_the_nodes_and_disks_that_a_founding_lacks() {
     let mut cluster = Cluster::start(5, &[]);
     lose_disks(&mut cluster, &[0, 1, 2, 3, 4]);
+    cluster.found_at_once();
     (0..3).for_each(|at| cluster.restart(at));
     await_founded(&cluster);
     await_status(&cluster, "to elect a first leader: start nodes 4, 5, on an empty data directory");

@@ -38,6 +38,7 @@ fn found_at(address: SocketAddr, founders: usize, flags: &[&str]) -> Cluster {
     let mut new = Cluster::reserved(founders);
     new.set_nodes_port(0, address.port());
     new.set_founders(flags);
+    new.found_at_once();
     new.restart(0);
     await_log(&new, 0, IGNORES);
     new
@@ -66,6 +67,25 @@ fn a_cluster_neither_captures_nor_stops_a_founder_at_the_address_of_its_dead_nod
         old.kill(dead);
         let mut new = found_at(old.nodes_address(dead), founders, flags);
         (1..founders).for_each(|at| new.restart(at));
+        assert_eq!(name(&new, 0, "new"), "new");
+        drop(new);
+        old.restart(dead);
+        assert_eq!(name(&old, dead, "none"), "old");
+    }
+}
+
+#[test]
+fn the_calls_of_a_cluster_hold_up_no_founders_whose_peers_all_answer() {
+    let mut old = start_named(3, 1, "old");
+    for dead in [0, 2] {
+        old.kill(dead);
+        let mut new = Cluster::reserved(3);
+        new.set_nodes_port(0, old.nodes_address(dead).port());
+        new.set_founders(&[]);
+        new.restart(0);
+        await_log(&new, 0, "of a founded cluster calls");
+        assert_eq!(get(new.http_address(0), "/health/ready?or-founding").status, 200);
+        (1..3).for_each(|at| new.restart(at));
         assert_eq!(name(&new, 0, "new"), "new");
         drop(new);
         old.restart(dead);
@@ -111,6 +131,7 @@ fn a_wiped_seed_returns_to_the_cluster_that_calls_it() {
 #[test]
 fn wiped_founders_whose_peers_are_down_found_no_second_cluster() {
     let mut cluster = start_named(1, 2, "old");
+    cluster.found_at_once();
     (0..2).for_each(|at| cluster.kill(at));
     cluster.wipe(0);
     let peer = cluster.nodes_address(1).to_string();
@@ -119,6 +140,7 @@ fn wiped_founders_whose_peers_are_down_found_no_second_cluster() {
     assert!(said.contains("it is node 1 of an older one"), "{said}");
 
     let mut cluster = start_named(2, 1, "old");
+    cluster.found_at_once();
     (0..3).for_each(|at| cluster.kill(at));
     (0..2).for_each(|at| cluster.wipe(at));
     cluster.restart(2);
@@ -128,12 +150,20 @@ fn wiped_founders_whose_peers_are_down_found_no_second_cluster() {
 
 #[test]
 fn founders_that_are_wiped_before_gossip_suspects_them_return_to_the_survivors() {
+    wipe_founders("unanimous", "waits");
+    wipe_founders("auto", CHECKS);
+}
+
+/// `first_words`: what the first founder says before the others start.
+fn wipe_founders(founding: &str, first_words: &str) {
     let mut cluster = start_named(3, 2, "old");
+    (0..3).for_each(|at| cluster.set_variable(at, "DRIFTLESS_FOUNDING", founding));
     let secret = hash_secret(&cluster, 0);
     (0..3).for_each(|at| cluster.kill(at));
     (0..3).for_each(|at| cluster.wipe(at));
+    fs::remove_file(cluster.log_path(0)).unwrap();
     cluster.restart(0);
-    await_log(&cluster, 0, CHECKS);
+    await_log(&cluster, 0, first_words);
     (1..3).for_each(|at| cluster.spawn(at));
     for at in 0..3 {
         until("the founder has the ring of the survivors", || {
@@ -193,6 +223,7 @@ fn founders_take_the_lower_secret_of_the_one_that_their_peers_lack() {
 #[test]
 fn a_founder_that_no_peer_leads_to_gives_way_even_with_the_lower_secret() {
     let mut cluster = Cluster::reserved(2);
+    cluster.found_at_once();
     let nowhere = SocketAddr::from(([127, 0, 0, 1], free_port()));
     let secrets = [0, 1].map(|at| {
         set_peers(&mut cluster, at, &[nowhere]);

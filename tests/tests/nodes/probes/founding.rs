@@ -3,6 +3,7 @@
 use driftless_tests::cluster::{Cluster, until};
 
 use super::{passes, run};
+use crate::connections::client::Client;
 
 #[test]
 fn each_founder_is_healthy_before_the_next_one_starts() {
@@ -19,6 +20,36 @@ fn each_founder_is_healthy_before_the_next_one_starts() {
             }
         }
     }
+}
+
+#[test]
+fn a_listed_node_beyond_the_founders_is_healthy_before_the_next_one_starts() {
+    let mut cluster = Cluster::reserved(3);
+    let peers = [0, 1, 2].map(|at| cluster.nodes_address(at).to_string()).join(",");
+    for at in 0..3 {
+        let number = format!("--node-num={}", at + 1);
+        cluster.set_arguments(at, &[&number, "--total-nodes=1", "--peers", &peers, "--password=a"]);
+        cluster.restart(at);
+        until("it is healthy without a login", || {
+            let health = if at < 2 { &["health"][..] } else { &["health", "--password=a"] };
+            run(&cluster, at, health).ok()
+        });
+    }
+}
+
+#[test]
+fn a_client_of_the_first_founder_waits_for_the_founding() {
+    let mut cluster = Cluster::reserved(3);
+    cluster.set_founders(&["--patience-ms=120s"]);
+    cluster.restart(0);
+    let said = run(&cluster, 0, &["status"]).unwrap_err();
+    assert!(said.contains("this node waits for an answer from"), "{said}");
+    let mut client = Client::connect(cluster.address(0));
+    assert_eq!(client.ask("PING"), "PONG");
+    client.send("SET key early");
+    (1..3).for_each(|at| cluster.restart(at));
+    assert_eq!(client.read(), "OK");
+    assert_eq!(client.ask("GET key"), "early");
 }
 
 #[test]

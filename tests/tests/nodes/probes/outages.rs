@@ -1,6 +1,6 @@
 //! `driftless status` at a node that can check no login.
 
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{AT_ONCE, Cluster, until};
 use driftless_tests::http::get;
 
 use super::run;
@@ -33,12 +33,12 @@ fn stopped_with_user(password: &[&str]) -> Cluster {
 fn status_names_the_missing_founders_before_any_login_is_checked() {
     for login in [&[][..], &PASSWORD] {
         let mut cluster = Cluster::reserved(3);
-        cluster.set_founders(&[&["--patience-ms=120s"], login].concat());
+        cluster.set_founders(&[&["--patience-ms=120s", AT_ONCE], login].concat());
         cluster.restart(0);
         await_status(&cluster, 0, login, "this node waits for nodes 2, 3");
     }
     let mut cluster = Cluster::reserved(3);
-    cluster.set_founders(&["--patience-ms=200"]);
+    cluster.set_founders(&["--patience-ms=200", AT_ONCE]);
     cluster.restart(0);
     let said = await_status(&cluster, 0, &[], "start nodes 2, 3");
     assert!(!said.contains("damaged"), "{said}");
