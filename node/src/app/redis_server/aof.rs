@@ -1,7 +1,7 @@
 //! Replaces the append-only files of Redis by ones that hold a dump.
 //!
 //! **Invariant: at every moment, Redis would load either all old files or all new ones.** One
-//! rename decides: that of the manifest, or of the single file where there is no manifest. Every
+//! rename decides: that of the manifest, or of the single file where there is no folder. Every
 //! release of Redis loads such a file, and one before 7.0 loads nothing else.
 
 use std::fs::{self, File, Permissions};
@@ -30,7 +30,10 @@ impl TempAof {
     /// A link would not do: Redis appends to a single file, and a restore overwrites a dump.
     pub(super) fn copy_of(dump: &Path, files: &RedisFiles, mode: u32) -> io::Result<Self> {
         let name = &files.names.appendfilename;
-        let target = files.aof()?.unwrap_or_else(|| files.dir.join(name));
+        // Redis would move a single file into the folder, and append to any increment there.
+        let first =
+            if files.aof_folder().is_dir() { files.manifest() } else { files.dir.join(name) };
+        let target = files.aof()?.unwrap_or(first);
         let draft = target.with_file_name(format!(".{name}.driftless-draft"));
         let mut new = Self { named: Vec::new(), draft, target };
         new.fill(dump, files, mode).map_err(at(&new.target))?;

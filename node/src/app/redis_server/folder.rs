@@ -58,7 +58,7 @@ pub(super) struct Known {
     /// Whether this server has written `aof`.
     #[serde(default)]
     is_own_aof: bool,
-    /// A dump that was left unread because of `appendonly yes`.
+    /// A dump that was left unread because of `appendonly yes`, or that lay beside a torn folder.
     unread_dump: Option<String>,
     #[serde(default)]
     stayed: Stayed,
@@ -139,8 +139,8 @@ impl Folder {
         let record = Record { folder: name_of(&path), ..Record::read(&path)?.unwrap_or_default() };
         let mut folder = Self { path, record, _lock: lock };
         if folder.record.complete {
-            folder.check_own_files(files)?;
             folder.check_files(files)?;
+            folder.check_own_files(files)?;
         } else {
             folder.record.names = files.names.clone();
             folder.write()?;
@@ -299,10 +299,32 @@ impl Folder {
         published.and(noted)
     }
 
+    /// The error for a folder whose own files do not fit together. The files of Redis may have more
+    /// keys than are left of it, so a later save keeps them aside.
+    pub(super) fn refuse_torn(&mut self, files: &RedisFiles, problem: &str) -> io::Error {
+        // The refusal matters more than this note.
+        _ = self.change(|Record { known, .. }| {
+            known.unread_dump = known.dumps.last().cloned().or(known.unread_dump.take());
+            known.is_own_aof = false;
+        });
+        let own = self.path.display();
+        let with_redis = match files.source() {
+            Ok(Some(Source::Dump(file) | Source::Aof(file))) => {
+                format!("To go on with the keys of {}, which may be older", file.display())
+            }
+            _ => "To start empty, or with a backup that you put here".to_owned(),
+        };
+        io::Error::other(format!(
+            "{own} is torn or damaged, as in a copy of a running server ({problem}). {with_redis}, \
+             move {own} away. To go on with what is left of that folder, run `driftless serve \
+             --accept-loss --data-dir {own}` until it is ready, and stop it"
+        ))
+    }
+
     /// Refuses a folder with only a record. It would start empty, and then save that.
-    fn check_own_files(&self, files: &RedisFiles) -> io::Result<()> {
+    fn check_own_files(&mut self, files: &RedisFiles) -> io::Result<()> {
         match OF_NODE.iter().find(|name| !self.path.join(name).exists()) {
-            Some(name) => Err(torn(&self.path, files, &format!("{name} is missing"))),
+            Some(name) => Err(self.refuse_torn(files, &format!("{name} is missing"))),
             None => Ok(()),
         }
     }
@@ -442,22 +464,6 @@ impl Record {
             Err(error) => Err(at(&path)(error)),
         }
     }
-}
-
-/// The error for a folder whose own files do not fit together.
-pub(super) fn torn(folder: &Path, files: &RedisFiles, problem: &str) -> io::Error {
-    let own = folder.display();
-    let with_redis = match files.source() {
-        Ok(Some(Source::Dump(file) | Source::Aof(file))) => {
-            format!("To go on with the keys of {}, which may be older", file.display())
-        }
-        _ => "To start empty, or with a backup that you put here".to_owned(),
-    };
-    io::Error::other(format!(
-        "{own} is torn or damaged, as in a copy of a running server ({problem}). {with_redis}, \
-         move {own} away. To go on with what is left of that folder, run `driftless serve \
-         --accept-loss --data-dir {own}` until it is ready, and stop it"
-    ))
 }
 
 /// Keeps `serve` from a folder that has only some of the keys of Redis. The next start of

@@ -15,7 +15,7 @@ use rustix::process::{Signal, umask};
 use super::aof::TempAof;
 use super::config::Config;
 use super::dump::{self, TempDump};
-use super::folder::{self, Folder, Known};
+use super::folder::{Folder, Known};
 use super::redis_files::RedisFiles;
 use super::schedule::Schedule;
 use super::scratch::Scratch;
@@ -103,13 +103,15 @@ impl RedisHost {
 
     /// An error of the node, in the terms of this program.
     pub(super) fn explain(&self, error: NodeError) -> Failure {
-        match error {
+        match (error, &mut *self.storage()) {
             // That flag is no directive, so only the detail in brackets applies.
-            NodeError::Log { path, problem, .. } if problem.contains("--accept-loss") => {
+            (NodeError::Log { problem, .. }, Storage::Durable(folder))
+                if problem.contains("--accept-loss") =>
+            {
                 let detail = problem.rsplit('(').next().unwrap_or_default().trim_end_matches(')');
-                folder::torn(&path, &self.files, detail).into()
+                folder.refuse_torn(&self.files, detail).into()
             }
-            other => settings::by_directive(other),
+            (other, _) => settings::by_directive(other),
         }
     }
 

@@ -141,11 +141,13 @@ impl RedisFiles {
         Ok(self.in_aof_folder()?.into_iter().filter(is_part).map(|(path, _)| path).collect())
     }
 
-    /// The files that a kill has left, and that Driftless has written.
+    /// The files that a kill has left, and that Driftless has written. Beside stray files of Redis
+    /// there are none, because an increment of Redis may need them.
     pub(super) fn own_leftovers_of_aof(&self) -> io::Result<Vec<PathBuf>> {
         let parts = self.aof_parts()?;
         let all = self.in_aof_folder()?.into_iter().map(|(path, _)| path);
-        Ok(all.filter(|it| !parts.contains(it) && has_no_keys_of_redis(it)).collect())
+        let stray: Vec<_> = all.filter(|it| !parts.contains(it)).collect();
+        Ok(if stray.iter().all(|it| has_no_keys_of_redis(it)) { stray } else { Vec::new() })
     }
 
     /// The highest number in the name of an append-only file.

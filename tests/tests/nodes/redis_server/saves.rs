@@ -158,6 +158,56 @@ fn each_save_writes_append_only_files_even_if_there_were_none() {
 }
 
 #[test]
+fn the_files_that_a_kill_leaves_beside_a_manifest_do_no_harm() {
+    let dir = Dir::new();
+    write_aof(&dir, b"");
+    assert_eq!(dir.start(AOF).ask("set a 1"), "OK");
+    // Before the new manifest: the files that it would name.
+    let other = Dir::new();
+    other.start("").stop();
+    dir.write("appendonlydir/appendonly.aof.7.base.rdb", other.read("dump.rdb"));
+    dir.write("appendonlydir/appendonly.aof.7.incr.aof", "");
+    dir.start(AOF).stop();
+    assert!(!dir.has("appendonlydir/appendonly.aof.7.base.rdb"));
+    // After it: the files that the old one named.
+    dir.shell("cp appendonlydir.before-driftless/*.1.* appendonlydir");
+    dir.start(AOF).stop();
+    assert_eq!(ask_files(&dir, "appendonlydir", AOF, "mget text a"), "hello 1");
+}
+
+#[test]
+fn a_folder_without_its_manifest_gets_one_that_names_no_older_file() {
+    let dir = Dir::new();
+    write_aof(&dir, b"");
+    assert_eq!(dir.start(AOF).ask("set a 1"), "OK");
+    dir.shell("rm appendonlydir/*.manifest");
+    dir.start(AOF).stop();
+    dir.shell("grep -q 2.incr appendonlydir/*.manifest; test -s appendonlydir/*.1.incr.aof");
+    assert_eq!(ask_files(&dir, "appendonlydir", AOF, "get a"), "1");
+}
+
+#[test]
+fn the_dump_beside_a_torn_folder_outlasts_the_next_save() {
+    let dir = Dir::new();
+    assert_eq!(dir.start("").ask("set a 1; save"), "OK OK");
+    let backup = dir.read("dump.rdb");
+    dir.rename("driftless/engine-0", "away");
+    assert_has(&dir.refusal(""), "is torn");
+    dir.rename("away", "driftless/engine-0");
+    dir.start("").stop();
+    assert_eq!(dir.read("dump.rdb.before-driftless"), backup);
+}
+
+#[test]
+fn the_pause_of_a_client_does_not_hold_up_the_save_of_a_stop() {
+    let dir = Dir::new();
+    let server = dir.start("");
+    assert_eq!(server.ask("set a 1; client pause 86400000 all"), "OK OK");
+    server.stop();
+    assert_eq!(ask_files(&dir, "dump.rdb", "", "get a"), "1");
+}
+
+#[test]
 fn a_dump_that_was_never_loaded_is_kept_aside() {
     let dir = Dir::new();
     assert_eq!(dir.start("--save \"\"").ask("set a 1; save"), "OK OK");

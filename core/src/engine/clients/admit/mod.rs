@@ -248,6 +248,11 @@ fn check_pause(
         return Ok(());
     }
     let client = context.sessions.client_mut(client).expect("it has just asked");
+    // A node that saves before its stop must not wait for the pause of a client.
+    let is_step_of_save = matches!(spec.name, "client|pause" | "backup|begin" | "backup|next");
+    if client.connection.is_of_node && is_step_of_save {
+        return Ok(());
+    }
     let only_reads = || scripts::only_reads(spec, args, partitions, partitioning);
     wait_if(pause.holds(spec, only_reads, &mut client.connection, now))
 }
