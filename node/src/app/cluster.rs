@@ -1,5 +1,6 @@
 //! `driftless cluster start` and `stop`.
 
+mod memory;
 mod plan;
 
 use std::path::Path;
@@ -19,6 +20,7 @@ use super::login::Login;
 use super::output::Output;
 use super::secure::{LocalFiles, Secure};
 use super::{DataDir, Failure, older, removed, status};
+pub(super) use memory::memory_share;
 
 /// Time limit for the start of a node, recovery included.
 const START: Duration = Duration::from_mins(1);

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use driftless::disk::{CLUSTER_FILE, Keeping};
 use driftless::settings::{EventualKeyspaces, Value as _, find};
+use driftless::system::MEMORY_SHARE;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
@@ -79,6 +80,9 @@ pub(crate) struct LocalCluster {
     /// The names of the variables that the running nodes have inherited.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) variables: Vec<String>,
+    /// The bytes of this machine's memory that each running node has got.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_share: Option<u64>,
     /// Files for TLS, if the nodes use it.
     #[serde(flatten)]
     pub(crate) tls: LocalFiles,
@@ -302,6 +306,7 @@ impl LocalCluster {
                 .filter(|(name, _)| variable_in_use(find(name).variable).is_none())
                 .for_each(|(name, value)| flag(name, value.to_string()));
         }
+        command.envs(self.memory_share.map(|bytes| (MEMORY_SHARE, bytes.to_string())));
         // The nodes inherit variables, but these differ from node to node.
         for name in
             NOT_INHERITED.map(|name| find(name).variable).into_iter().chain(LocalFiles::VARIABLES)

@@ -29,6 +29,9 @@ pub use native::{avoid_huge_pages, ignores_hangups, memory_of, raise_file_limit}
 /// The stack of a thread that runs no commands. `ulimit -d` counts all of it.
 pub(crate) const SMALL_STACK: usize = 256 << 10;
 
+/// The variable by which a program that starts several nodes gives each its bytes of the machine.
+pub const MEMORY_SHARE: &str = "LOCAL_NODE_MEMORY_BYTES";
+
 /// A limit of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bound {
@@ -87,7 +90,16 @@ pub(crate) fn memory_limit() -> Option<Bound> {
     if cfg!(madsim) {
         return None;
     }
-    native::memory_limits().min_by_key(|bound| bound.bytes)
+    let share = std::env::var(MEMORY_SHARE).ok().and_then(|bytes| bytes.parse().ok());
+    let origin = "its share of the machine";
+    let share = share.map(|bytes| Bound { bytes, origin, counts: Counted::Resident });
+    native::memory_limits().chain(share).min_by_key(|bound| bound.bytes)
+}
+
+/// The memory that this process and its children have together. `ulimit` is for each of them.
+pub fn shared_memory() -> Option<u64> {
+    let shared = native::memory_limits().filter(|bound| !bound.origin.starts_with("ulimit"));
+    shared.map(|bound| bound.bytes).min()
 }
 
 #[cfg(all(test, not(madsim)))]

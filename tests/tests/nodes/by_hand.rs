@@ -5,6 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
+use driftless_core::budget::{Budget, Holder};
 use driftless_tests::cluster::{binary, until};
 use driftless_tests::launched::ports_in_a_row;
 use rustix::process::{Pid, Signal, kill_process};
@@ -171,4 +172,28 @@ fn a_scratch_node_has_its_own_ports_and_keys() {
     until("it takes a write", || ask(scratch, "set greeting hello").filter(|it| it.contains("OK")));
     until("the cluster lacks it", || ask(port, "exists greeting").filter(|it| it.trim() == "0"));
     assert!(terminals.folder.join(format!("data/port{scratch}/node.toml")).exists());
+}
+
+#[test]
+fn the_nodes_of_a_local_cluster_share_the_memory_of_the_machine() {
+    let terminals = Terminals::new("memory");
+    let first = ports_in_a_row(4);
+    let machine = driftless::system::shared_memory().unwrap();
+    let check = |nodes: u16, sharers: u64| {
+        let budget = Budget::of_process((machine / sharers).max(256 << 20));
+        let limit = format!("maxmemory:{}", budget.share(Holder::Keys));
+        for port in first..first + nodes {
+            until(&limit, || {
+                let info = terminals.run(&format!("cli -p {port} INFO memory")).ok()?;
+                info.lines().any(|line| line.trim_end() == limit).then_some(())
+            });
+        }
+    };
+    terminals.run(&format!("cluster start --detach --first-port {first}")).unwrap();
+    check(3, 3);
+    terminals.run("cluster start --detach --nodes 4").unwrap();
+    check(4, 3);
+    terminals.run("cluster stop").unwrap();
+    terminals.run("cluster start --detach").unwrap();
+    check(4, 4);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use driftless::settings::{Flags, PortLayout, Settings, Value as _, find};
 
-use super::{Start, note_removals};
+use super::{Start, memory_share, note_removals};
 use crate::app::local::{LocalCluster, LocalNode};
 use crate::app::{Failure, older};
 
@@ -16,7 +16,7 @@ const FIRST_PORT: u16 = 6379;
 pub(super) fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
     let before = LocalCluster::read(dir)?;
     older::mention_others(dir, before.is_none());
-    let cluster = match before {
+    let mut cluster = match before {
         Some(mut before) => {
             note_removals(&mut before, dir);
             // The nodes inherit the variable, and judge its value.
@@ -27,6 +27,10 @@ pub(super) fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, F
         }
         None => plan(wanted, dir)?,
     };
+    // All nodes need the same amount, and running ones cannot give any back.
+    if !cluster.nodes.iter().any(LocalNode::is_running) {
+        cluster.memory_share = memory_share(cluster.members().count());
+    }
     cluster.check_ports()?;
     older::migrate(&cluster)?;
     Ok(cluster)
@@ -57,6 +61,7 @@ fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
         founders: nodes,
         primary: wanted.primary,
         variables: Vec::new(),
+        memory_share: None,
         nodes: planned,
     })
 }

@@ -14,6 +14,7 @@ use driftless_core::Keyspace;
 use driftless_core::placement::KeyspaceSet;
 
 use super::super::Failure;
+use super::super::cluster::memory_share;
 use super::super::local::{LocalCluster, LocalNode};
 use super::super::resp::Connection;
 use super::super::secure::LocalFiles;
@@ -244,6 +245,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         fsync: "always".to_owned(),
         ordered_keyspaces: None,
         variables: Vec::new(),
+        memory_share: memory_share(nodes.len()),
         tls: LocalFiles::default(),
         nodes,
     })
