@@ -262,8 +262,9 @@ impl LocalCluster {
     fn command(&self, node: u32) -> Result<Command, Failure> {
         let this = &self.nodes[node as usize - 1];
         let is_new = !this.data_dir.join("node.toml").exists();
-        // An empty node may need the answers of all its peers, and a removed one never starts.
-        let peers = self.nodes.iter().filter(|it| it.node != node && !(is_new && it.removed));
+        // An empty node may need the answers of all its peers, and these may never start.
+        let is_absent = |it: &LocalNode| it.removed || (it.node > self.founders && it.pid == 0);
+        let peers = self.nodes.iter().filter(|it| it.node != node && !(is_new && is_absent(it)));
         let peers: Vec<_> = peers.map(|peer| format!("127.0.0.1:{}", peer.gossip_port)).collect();
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("serve");
