@@ -1,12 +1,11 @@
 //! Equality and order of values.
 
-use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use crate::limit::{Limit, Steps, VALUE_STEPS};
-use crate::value::{Kind, Value};
+use crate::value::{Kind, SortedChildren, Value};
 
-impl<'a> Value<'a> {
+impl Value<'_> {
     /// Whether two values are the same, apart from the order of members. `2` is not `2.0`.
     pub fn equals(self, other: Value<'_>, steps: &mut Steps) -> Result<bool, Limit> {
         // The order of members does not change the length of the text.
@@ -17,25 +16,17 @@ impl<'a> Value<'a> {
         if self.text() == other.text() {
             return Ok(true);
         }
-        let ours = self.sorted_children(steps)?;
-        let theirs = other.sorted_children(steps)?;
-        if ours.is_empty() || ours.len() != theirs.len() {
+        let ours = SortedChildren::of(self, steps)?;
+        let theirs = SortedChildren::of(other, steps)?;
+        if ours.len() == 0 || ours.len() != theirs.len() {
             return Ok(false);
         }
-        for (ours, theirs) in ours.into_iter().zip(theirs) {
+        for (ours, theirs) in ours.values().zip(theirs.values()) {
             if ours.quoted_name() != theirs.quoted_name() || !ours.equals(theirs, steps)? {
                 return Ok(false);
             }
         }
         Ok(true)
-    }
-
-    /// Members in the order of their names, or elements in their own order.
-    pub(crate) fn sorted_children(self, steps: &mut Steps) -> Result<Vec<Value<'a>>, Limit> {
-        let mut children = self.children().collect(steps)?;
-        steps.take(children.len() * VALUE_STEPS)?;
-        children.sort_by_key(|child| child.quoted_name());
-        Ok(children)
     }
 }
 

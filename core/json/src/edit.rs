@@ -3,54 +3,74 @@
 //! All splices refer to the text before the write. One that repeats another, or lies inside it, is
 //! dropped. So a write changes each value once, and the outer one of two nested values wins.
 
-use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::ops::Range;
 
 use crate::compact::Document;
 use crate::limit::{COPIED_BYTES_PER_STEP, DEPTH_MAX, Limit, Steps};
+use crate::matches::Matches;
 use crate::value::{Kind, Value};
+use crate::varint;
 
-/// The changes to one document. The values that its methods take must lie in that document.
+/// The changes to one document. The values that its methods take must lie in that document, and all
+/// methods must get the same `new` document.
 #[derive(Debug, Default)]
 pub struct Edit<'a> {
-    splices: Vec<Splice<'a>>,
+    splices: Vec<Splice>,
+    /// The client's text, which is not copied for each match.
+    shared: &'a [u8],
+    /// All other texts, each behind its length.
+    texts: Vec<u8>,
 }
 
-#[derive(Debug)]
-struct Splice<'a> {
-    span: Range<usize>,
-    text: Cow<'a, [u8]>,
-    /// A comma before or behind the text.
-    comma: Comma,
+#[derive(Clone, Copy, Debug)]
+struct Splice {
+    start: u32,
+    end: u32,
+    text: Text,
 }
 
+const _: () = assert!(size_of::<Splice>() == 12, "a write may have a million of them");
+
+/// An offset in [`Edit::texts`], or one of the constants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Comma {
-    None,
-    Before,
-    Behind,
+struct Text(u32);
+
+impl Text {
+    const NOTHING: Self = Self(u32::MAX);
+    const SHARED: Self = Self(u32::MAX - 1);
+    const COMMA_AND_SHARED: Self = Self(u32::MAX - 2);
+    const SHARED_AND_COMMA: Self = Self(u32::MAX - 3);
+}
+
+impl Splice {
+    fn span(self) -> Range<usize> {
+        self.start as usize..self.end as usize
+    }
 }
 
 impl<'a> Edit<'a> {
     /// Replaces a value with a client's.
     pub fn set(&mut self, old: Value<'_>, new: &'a Document) -> Result<(), Limit> {
         check_depth(old.depth(), new)?;
-        self.replace(old, new.value().text());
+        self.share(new.value().text());
+        self.splice(old.span(), Text::SHARED);
         Ok(())
     }
 
     /// Replaces a value with canonical text that is no deeper.
-    pub fn replace(&mut self, old: Value<'_>, text: impl Into<Cow<'a, [u8]>>) {
-        self.splice(old.span(), text.into(), Comma::None);
+    pub fn replace(&mut self, old: Value<'_>, text: &[u8]) {
+        self.splice_copy(old.span(), text);
     }
 
     /// Adds a member at the end of an object that lacks it. The name is canonical text.
     pub fn add(&mut self, object: Value<'_>, name: &[u8], new: &Document) -> Result<(), Limit> {
         assert_eq!(object.kind(), Kind::Object, "only objects have members");
         check_depth(object.depth() + 1, new)?;
-        self.push(object, [name, b":", new.value().text()].concat().into());
+        let comma: &[u8] = if object.is_empty() { b"" } else { b"," };
+        let end = object.inside().end;
+        self.splice_copy(end..end, &[comma, name, b":", new.value().text()].concat());
         Ok(())
     }
 
@@ -64,11 +84,13 @@ impl<'a> Edit<'a> {
         assert!(array.kind() == Kind::Array && new.value().kind() == Kind::Array);
         assert!(!new.value().is_empty(), "a comma needs an element");
         check_depth(array.depth(), new)?;
-        let elements = Cow::Borrowed(&new.value().text()[new.value().inside()]);
-        match before.map(|element| element.span().start) {
-            Some(at) => self.splice(at..at, elements, Comma::Behind),
-            None => self.push(array, elements),
-        }
+        self.share(&new.value().text()[new.value().inside()]);
+        let (at, text) = match before {
+            Some(element) => (element.span().start, Text::SHARED_AND_COMMA),
+            None if array.is_empty() => (array.inside().end, Text::SHARED),
+            None => (array.inside().end, Text::COMMA_AND_SHARED),
+        };
+        self.splice(at..at, text);
         Ok(())
     }
 
@@ -76,7 +98,8 @@ impl<'a> Edit<'a> {
     pub fn append(&mut self, string: Value<'_>, new: &'a Document) {
         assert!(string.kind() == Kind::String && new.value().kind() == Kind::String);
         let end = string.inside().end;
-        self.splice(end..end, new.value().text()[new.value().inside()].into(), Comma::None);
+        self.share(&new.value().text()[new.value().inside()]);
+        self.splice(end..end, Text::SHARED);
     }
 
     /// Removes the elements of an array that lie outside of a range, which ends within the array.
@@ -96,7 +119,7 @@ impl<'a> Edit<'a> {
         }
         for span in [all.start..kept.start, kept.end..all.end] {
             if !span.is_empty() {
-                self.splice(span, Cow::Borrowed(&[]), Comma::None);
+                self.splice(span, Text::NOTHING);
             }
         }
         Ok(())
@@ -104,23 +127,32 @@ impl<'a> Edit<'a> {
 
     /// Removes values from their arrays and objects. Returns how many they are, without those that
     /// repeat or lie inside others.
-    pub fn remove(&mut self, mut values: Vec<Value<'_>>) -> usize {
-        values.sort_unstable_by_key(|value| value.span().start);
-        values.dedup_by(|next, kept| next.span().start < kept.span().end);
-        let are_neighbours =
-            |a: &Value<'_>, b: &Value<'_>| a.span().end + 1 == b.member_span().start;
-        for run in values.chunk_by(are_neighbours) {
-            // Each run takes one comma along, unless it leaves its parent empty.
-            let mut span = run[0].member_span().start..run[run.len() - 1].span().end;
-            let document = run[0].document();
-            if document[span.end..].starts_with(b",") {
-                span.end += 1;
-            } else if document[..span.start].ends_with(b",") {
-                span.start -= 1;
+    pub fn remove(&mut self, values: Matches<'_>) -> usize {
+        let values = values.sorted(|start| start);
+        let mut removed_until = 0;
+        let outermost = values.values().filter(|value| {
+            let is_outside = value.span().start >= removed_until;
+            removed_until = removed_until.max(value.span().end);
+            is_outside
+        });
+        let mut outermost = outermost.peekable();
+        let mut count = 0;
+        while let Some(first) = outermost.next() {
+            let mut run = first.member_span();
+            count += 1;
+            while let Some(next) = outermost.next_if(|it| it.member_span().start == run.end + 1) {
+                run.end = next.span().end;
+                count += 1;
             }
-            self.splice(span, Cow::Borrowed(&[]), Comma::None);
+            // Each run of neighbours takes one comma along, unless it leaves its parent empty.
+            if first.document()[run.end..].starts_with(b",") {
+                run.end += 1;
+            } else if first.document()[..run.start].ends_with(b",") {
+                run.start -= 1;
+            }
+            self.splice(run, Text::NOTHING);
         }
-        values.len()
+        count
     }
 
     /// The number of changes, without those that repeat or lie inside others.
@@ -132,10 +164,9 @@ impl<'a> Edit<'a> {
     /// The size of the result.
     pub fn result_len(&mut self, document: &[u8]) -> usize {
         self.settle();
-        let removed: usize = self.splices.iter().map(|splice| splice.span.len()).sum();
-        let added =
-            |splice: &Splice<'_>| splice.text.len() + usize::from(splice.comma != Comma::None);
-        document.len() - removed + self.splices.iter().map(added).sum::<usize>()
+        let removed: usize = self.splices.iter().map(|splice| splice.span().len()).sum();
+        let added = self.splices.iter().flat_map(|splice| self.pieces(splice.text));
+        document.len() - removed + added.map(<[u8]>::len).sum::<usize>()
     }
 
     /// Builds the result. The caller has to bound [`Edit::result_len`] first.
@@ -145,32 +176,66 @@ impl<'a> Edit<'a> {
         steps.write(len.saturating_sub(document.len()))?;
         let mut result = Vec::with_capacity(len);
         let mut copied = 0;
-        for Splice { span, text, comma } in self.splices {
-            result.extend_from_slice(&document[copied..span.start]);
-            result.extend((comma == Comma::Before).then_some(b','));
-            result.extend_from_slice(&text);
-            result.extend((comma == Comma::Behind).then_some(b','));
-            copied = span.end;
+        for splice in &self.splices {
+            result.extend_from_slice(&document[copied..splice.span().start]);
+            for piece in self.pieces(splice.text) {
+                result.extend_from_slice(piece);
+            }
+            copied = splice.span().end;
         }
         result.extend_from_slice(&document[copied..]);
         Ok(result)
     }
 
-    /// Adds children behind the last one.
-    fn push(&mut self, parent: Value<'_>, text: Cow<'a, [u8]>) {
-        let end = parent.inside().end;
-        self.splice(end..end, text, if parent.is_empty() { Comma::None } else { Comma::Before });
+    /// Takes out the last calls of [`Edit::replace`], as far as they end within a value. Returns
+    /// them as changes to the text of that value alone.
+    pub(crate) fn take_within(&mut self, outer: Value<'_>) -> Self {
+        let Range { start: offset, end } = outer.span();
+        let mut inner = Self::default();
+        while let Some(splice) = self.splices.pop_if(|splice| splice.span().end <= end) {
+            let [text, _] = self.pieces(splice.text);
+            inner.splice_copy(splice.span().start - offset..splice.span().end - offset, text);
+            self.texts.truncate(splice.text.0 as usize);
+        }
+        inner
     }
 
-    fn splice(&mut self, span: Range<usize>, text: Cow<'a, [u8]>, comma: Comma) {
-        self.splices.push(Splice { span, text, comma });
+    fn share(&mut self, text: &'a [u8]) {
+        let is_same = self.shared.is_empty() || core::ptr::eq(self.shared, text);
+        assert!(is_same, "a write has one new document");
+        self.shared = text;
     }
 
-    /// Sorts the splices, and drops those that repeat or lie inside others.
+    fn splice_copy(&mut self, span: Range<usize>, text: &[u8]) {
+        let offset = u32::try_from(self.texts.len()).expect("the steps bound the texts");
+        varint::put(text.len() as u32, &mut self.texts);
+        self.texts.extend_from_slice(text);
+        self.splice(span, Text(offset));
+    }
+
+    fn splice(&mut self, span: Range<usize>, text: Text) {
+        self.splices.push(Splice { start: span.start as u32, end: span.end as u32, text });
+    }
+
+    fn pieces(&self, text: Text) -> [&[u8]; 2] {
+        match text {
+            Text::NOTHING => [b"", b""],
+            Text::SHARED => [self.shared, b""],
+            Text::COMMA_AND_SHARED => [b",", self.shared],
+            Text::SHARED_AND_COMMA => [self.shared, b","],
+            Text(offset) => {
+                let mut rest = &self.texts[offset as usize..];
+                let len = varint::take(&mut rest);
+                [&rest[..len as usize], b""]
+            }
+        }
+    }
+
+    /// Sorts the splices, and drops those that repeat or lie inside others. Those that repeat have
+    /// the same text, so the sort need not be stable, and takes no memory.
     fn settle(&mut self) {
-        self.splices.sort_by_key(|splice| (splice.span.start, Reverse(splice.span.end)));
-        self.splices
-            .dedup_by(|next, kept| next.span.start < kept.span.end || next.span == kept.span);
+        self.splices.sort_unstable_by_key(|splice| (splice.start, Reverse(splice.end)));
+        self.splices.dedup_by(|next, kept| next.start < kept.end || next.span() == kept.span());
     }
 }
 

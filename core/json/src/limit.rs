@@ -6,7 +6,7 @@ use core::fmt;
 pub const DEPTH_MAX: usize = 128;
 /// The length of a path. It is enough for a filter that lists a thousand identifiers.
 pub const PATH_BYTES_MAX: usize = 64 << 10;
-/// The values that one path may match. Each takes about 100 bytes during a write.
+/// The values that one path may match. Each takes about 20 bytes during a write.
 pub const MATCHES_MAX: usize = 1 << 20;
 
 /// The steps for visiting or comparing a value, beside one for each of its bytes.

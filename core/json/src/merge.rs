@@ -1,47 +1,40 @@
 //! Merge patches, as in RFC 7396.
 
+use alloc::vec;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::compact::Document;
 use crate::edit::{Edit, check_depth};
 use crate::limit::{Limit, Steps, VALUE_STEPS};
-use crate::value::{Kind, Value};
+use crate::matches::Matches;
+use crate::value::{Kind, SortedChildren, Value};
 
 /// The steps for each byte of the patch, at each value. The size of a merge is not known before
 /// the work, so the steps also bound its memory: to 8 MB, and 8 times the size of its texts.
 const ADDED_BYTE_STEPS: usize = 8;
 
 impl<'a> Edit<'a> {
-    /// Merges a patch into each of some values. Of nested values, the inner one comes first.
+    /// Merges a patch into each of some values, as the only change. Of nested values, the inner one
+    /// comes first.
     pub fn merge(
         &mut self,
-        mut values: Vec<Value<'_>>,
+        values: Matches<'_>,
         patch: &'a Document,
         steps: &mut Steps,
     ) -> Result<(), Limit> {
         if patch.value().kind() != Kind::Object {
-            return values.into_iter().try_for_each(|value| self.set(value, patch));
+            return values.values().try_for_each(|value| self.set(value, patch));
         }
-        values.sort_unstable_by_key(|value| Reverse(value.span().start));
-        values.dedup_by_key(|value| value.span().start);
-        // The values that are done, and their new texts. Those inside the next value come last.
-        let mut done: Vec<(Value<'_>, Vec<u8>)> = Vec::new();
-        for value in values {
+        assert_eq!(self.count(), 0, "a merge is the only change");
+        // From the end of the document, so that the changes inside the next value come last.
+        for value in values.sorted(Reverse).values() {
             check_depth(value.depth(), patch)?;
             steps.take(patch.value().text().len() * ADDED_BYTE_STEPS)?;
-            let mut inner = Edit::default();
-            while let Some((part, text)) = done.pop_if(|(it, _)| it.span().end <= value.span().end)
-            {
-                inner.replace(part.within(value), text);
-            }
-            let target = inner.apply(value.text(), steps)?;
+            let target = self.take_within(value).apply(value.text(), steps)?;
             let mut text = Vec::with_capacity(target.len());
             merge(Value::root(&target), patch.value(), &mut text, steps)?;
-            done.push((value, text));
-        }
-        for (value, text) in done {
-            self.replace(value, text);
+            self.replace(value, &text);
         }
         Ok(())
     }
@@ -59,24 +52,25 @@ fn merge(
         return Ok(());
     }
     let nothing = Value::root(b"null");
-    let changes = patch.sorted_children(steps)?;
-    let mut unused: Vec<_> = changes.iter().copied().map(Some).collect();
+    let changes = SortedChildren::of(patch, steps)?;
+    let mut is_used = vec![false; changes.len()];
     out.push(b'{');
     let mut members = if target.kind() == Kind::Object { target } else { nothing }.children();
     while let Some(member) = members.next(steps)? {
         steps.take(VALUE_STEPS)?;
-        if let Ok(at) = changes.binary_search_by_key(&member.quoted_name(), |it| it.quoted_name()) {
-            unused[at] = None;
-            merge_member(member, changes[at], out, steps)?;
+        if let Some(at) = changes.find(member) {
+            is_used[at] = true;
+            merge_member(member, changes.at(at), out, steps)?;
         } else {
             put_name(member, out);
             out.extend_from_slice(member.text());
         }
     }
-    let mut added: Vec<_> = unused.into_iter().flatten().collect();
-    added.sort_unstable_by_key(|change| change.span().start);
-    for change in added {
-        merge_member(nothing, change, out, steps)?;
+    let mut in_order = patch.children();
+    while let Some(change) = in_order.next_uncounted() {
+        if changes.find(change).is_some_and(|at| !is_used[at]) {
+            merge_member(nothing, change, out, steps)?;
+        }
     }
     out.push(b'}');
     Ok(())

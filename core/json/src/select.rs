@@ -5,16 +5,17 @@ use alloc::vec::Vec;
 
 use crate::compare::order;
 use crate::limit::{Limit, MATCHES_MAX, Steps, VALUE_STEPS};
+use crate::matches::Matches;
 use crate::path::{Comparison, Filter, Operand, Path, Segment, Selector};
 use crate::value::{Kind, Value};
 
 impl Path {
     /// The values of a canonical text that the path matches, in the order of Redis. A union can
     /// match a value twice, and `..` can match one that lies inside another.
-    pub fn select<'a>(&self, text: &'a [u8], steps: &mut Steps) -> Result<Vec<Value<'a>>, Limit> {
+    pub fn select<'a>(&self, text: &'a [u8], steps: &mut Steps) -> Result<Matches<'a>, Limit> {
         let root = Value::root(text);
         let absolute = BTreeMap::new();
-        let mut search = Search { root, steps, found: Vec::new(), absolute, kept: 0 };
+        let mut search = Search { root, steps, found: Matches::default(), absolute, kept: 0 };
         search.follow(&self.segments, root)?;
         Ok(search.found)
     }
@@ -24,9 +25,9 @@ struct Search<'a, 's> {
     root: Value<'a>,
     steps: &'s mut Steps,
     /// The matches so far. Those of a filter's operands lie behind them, until it has decided.
-    found: Vec<Value<'a>>,
+    found: Matches<'a>,
     /// The matches of operands that begin with `$`. They are the same for each candidate.
-    absolute: BTreeMap<usize, Vec<Value<'a>>>,
+    absolute: BTreeMap<usize, Matches<'a>>,
     /// The number of those matches.
     kept: usize,
 }
@@ -128,14 +129,14 @@ impl<'a> Search<'a, '_> {
     }
 
     fn passes(&mut self, filter: &Filter, candidate: Value<'a>) -> Result<bool, Limit> {
-        let before = self.found.len();
+        let before = self.found.mark();
         let passes = match filter {
             Filter::Any(filters) => self.has_outcome(true, filters, candidate)?,
             Filter::All(filters) => !self.has_outcome(false, filters, candidate)?,
             Filter::Compare(comparison) => self.compare(comparison, candidate)?,
             Filter::Exists(operand) => {
                 self.add_values(operand, candidate)?;
-                self.found.len() > before
+                self.found.between(before, self.found.mark()).len() > 0
             }
         };
         self.found.truncate(before);
@@ -162,18 +163,18 @@ impl<'a> Search<'a, '_> {
     /// equal.
     fn compare(&mut self, comparison: &Comparison, candidate: Value<'a>) -> Result<bool, Limit> {
         let Comparison { left, operator, right } = comparison;
-        let start = self.found.len();
+        let start = self.found.mark();
         self.add_values(left, candidate)?;
-        let middle = self.found.len();
+        let middle = self.found.mark();
         self.add_values(right, candidate)?;
 
         let literals = [left, right].map(|operand| match operand {
             Operand::Literal(text) => Some(Value::root(text)),
             Operand::Relative(_) | Operand::Absolute { .. } => None,
         });
-        for left in self.found[start..middle].iter().chain(&literals[0]) {
-            for right in self.found[middle..].iter().chain(&literals[1]) {
-                if order(*left, *right, self.steps)?.is_some_and(operator.accepts) {
+        for left in self.found.between(start, middle).chain(literals[0]) {
+            for right in self.found.between(middle, self.found.mark()).chain(literals[1]) {
+                if order(left, right, self.steps)?.is_some_and(operator.accepts) {
                     return Ok(!operator.is_negated);
                 }
             }
@@ -188,13 +189,14 @@ impl<'a> Search<'a, '_> {
             Operand::Relative(segments) => self.follow(segments, candidate),
             Operand::Absolute { segments, offset } => {
                 if let Some(known) = self.absolute.get(offset) {
-                    self.found.extend(known);
+                    known.values().for_each(|value| self.found.push(value));
                     return self.steps.take(VALUE_STEPS + known.len());
                 }
-                let start = self.found.len();
+                let start = self.found.mark();
                 self.follow(segments, self.root)?;
-                self.kept += self.found.len() - start;
-                self.absolute.insert(*offset, self.found[start..].to_vec());
+                let known: Matches<'a> = self.found.between(start, self.found.mark()).collect();
+                self.kept += known.len();
+                self.absolute.insert(*offset, known);
                 Ok(())
             }
         }

@@ -6,7 +6,7 @@ use core::ops::Range;
 
 use crate::compact::{Invalid, compact};
 use crate::limit::{DEPTH_MAX, Limit, Steps};
-use crate::value::{Kind, Value};
+use crate::value::{Kind, SortedChildren, Value};
 
 /// Whole numbers from here on stay in the text, because they may differ by a small part of their
 /// size. Floats hold all of them up to its end.
@@ -44,7 +44,7 @@ impl Sorter<'_> {
 
     fn put_children(&mut self, value: Value<'_>, [open, close]: [u8; 2]) -> Result<(), Limit> {
         self.out.push(open);
-        for child in value.sorted_children(&mut self.steps)? {
+        for child in SortedChildren::of(value, &mut self.steps)?.values() {
             self.out.extend_from_slice(child.quoted_name());
             self.put(child)?;
             self.out.push(b',');

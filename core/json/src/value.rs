@@ -41,19 +41,31 @@ impl Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Value<'a> {
     document: &'a [u8],
+    extent: Extent,
+}
+
+/// Where a value lies in its document.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Extent {
     /// Where its name begins, if it is a member of an object. Otherwise the same as `start`.
-    name_start: u32,
-    start: u32,
-    end: u32,
+    pub(crate) name_start: u32,
+    pub(crate) start: u32,
+    pub(crate) end: u32,
     /// The number of arrays and objects around it.
-    depth: u8,
+    pub(crate) depth: u8,
+}
+
+impl Extent {
+    pub(crate) fn within(self, document: &[u8]) -> Value<'_> {
+        Value { document, extent: self }
+    }
 }
 
 impl<'a> Value<'a> {
     /// The whole of a canonical text, which must be shorter than 4 GB.
     pub fn root(document: &'a [u8]) -> Self {
         let end = u32::try_from(document.len()).expect("a document is shorter than 4 GB");
-        Self { document, name_start: 0, start: 0, end, depth: 0 }
+        Extent { name_start: 0, start: 0, end, depth: 0 }.within(document)
     }
 
     /// Appends an array with elements of these texts.
@@ -131,7 +143,11 @@ impl<'a> Value<'a> {
 
     #[inline]
     pub(crate) fn span(self) -> Range<usize> {
-        self.start as usize..self.end as usize
+        self.extent.start as usize..self.extent.end as usize
+    }
+
+    pub(crate) fn extent(self) -> Extent {
+        self.extent
     }
 
     /// The text of the document around it.
@@ -141,30 +157,23 @@ impl<'a> Value<'a> {
 
     /// The span with the name, if it has one.
     pub(crate) fn member_span(self) -> Range<usize> {
-        self.name_start as usize..self.end as usize
+        self.extent.name_start as usize..self.extent.end as usize
     }
 
     /// The span between the brackets or quotes of an array, an object or a string.
     pub(crate) fn inside(self) -> Range<usize> {
-        self.start as usize + 1..self.end as usize - 1
+        self.span().start + 1..self.span().end - 1
     }
 
     /// The canonical text of its name.
     #[inline]
     pub(crate) fn quoted_name(self) -> &'a [u8] {
-        let with_colon = &self.document[self.name_start as usize..self.start as usize];
+        let with_colon = &self.document[self.member_span().start..self.span().start];
         with_colon.split_last().map_or(&[], |(_, name)| name)
     }
 
-    /// The same value, as a part of the text of `outer` alone.
-    pub(crate) fn within(self, outer: Self) -> Self {
-        let start = self.start - outer.start;
-        let end = self.end - outer.start;
-        Self { document: outer.text(), name_start: start, start, end, depth: 0 }
-    }
-
     pub(crate) fn depth(self) -> usize {
-        self.depth.into()
+        self.extent.depth.into()
     }
 }
 
@@ -180,8 +189,16 @@ impl<'a> Children<'a> {
     /// The next child. Finding its end takes a step for each of its bytes.
     #[inline]
     pub fn next(&mut self, steps: &mut Steps) -> Result<Option<Value<'a>>, Limit> {
+        let Some(child) = self.next_uncounted() else { return Ok(None) };
+        steps.take(VALUE_STEPS + child.member_span().len())?;
+        Ok(Some(child))
+    }
+
+    /// The same for a second pass, whose steps the first one has counted.
+    #[inline]
+    pub(crate) fn next_uncounted(&mut self) -> Option<Value<'a>> {
         if self.rest.is_empty() {
-            return Ok(None);
+            return None;
         }
         let text = &self.parent.document[..self.rest.end];
         let name_start = self.rest.start;
@@ -189,14 +206,9 @@ impl<'a> Children<'a> {
         let start = start.min(text.len());
         let end = end_of_value(text, start);
         self.rest.start = end + 1;
-        steps.take(VALUE_STEPS + end - name_start)?;
-        Ok(Some(Value {
-            document: self.parent.document,
-            name_start: name_start as u32,
-            start: start as u32,
-            end: end as u32,
-            depth: self.parent.depth + 1,
-        }))
+        let [name_start, start, end] = [name_start, start, end].map(|offset| offset as u32);
+        let depth = self.parent.extent.depth + 1;
+        Some(Extent { name_start, start, end, depth }.within(self.parent.document))
     }
 
     /// Passes over some children, or over all that are left.
@@ -208,14 +220,53 @@ impl<'a> Children<'a> {
         }
         Ok(())
     }
+}
 
-    /// All that are left.
-    pub(crate) fn collect(mut self, steps: &mut Steps) -> Result<Vec<Value<'a>>, Limit> {
-        let mut all = Vec::new();
-        while let Some(child) = self.next(steps)? {
-            all.push(child);
+/// Members in the order of their names, or elements in their own order.
+#[derive(Debug)]
+pub(crate) struct SortedChildren<'a> {
+    all: Children<'a>,
+    /// Where each begins, with its name. Whole values would take 16 times the memory of their text.
+    starts: Vec<u32>,
+}
+
+impl<'a> SortedChildren<'a> {
+    pub(crate) fn of(parent: Value<'a>, steps: &mut Steps) -> Result<Self, Limit> {
+        let mut sorted = Self { all: parent.children(), starts: Vec::new() };
+        let mut starts = Vec::new();
+        let mut children = parent.children();
+        while let Some(child) = children.next(steps)? {
+            starts.push(child.extent.name_start);
         }
-        Ok(all)
+        steps.take(starts.len() * VALUE_STEPS)?;
+        if sorted.all.has_names {
+            starts.sort_unstable_by_key(|start| sorted.name_at(*start));
+        }
+        sorted.starts = starts;
+        Ok(sorted)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.starts.len()
+    }
+
+    pub(crate) fn at(&self, position: usize) -> Value<'a> {
+        let rest = self.starts[position] as usize..self.all.rest.end;
+        Children { rest, ..self.all }.next_uncounted().expect("a child begins there")
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = Value<'a>> {
+        (0..self.len()).map(|position| self.at(position))
+    }
+
+    /// The position of the member that has the same name as one of another object.
+    pub(crate) fn find(&self, member: Value<'_>) -> Option<usize> {
+        self.starts.binary_search_by(|start| self.name_at(*start).cmp(member.quoted_name())).ok()
+    }
+
+    fn name_at(&self, start: u32) -> &'a [u8] {
+        let text = &self.all.parent.document[start as usize..self.all.rest.end];
+        &text[..string::end(text, 0)]
     }
 }
 

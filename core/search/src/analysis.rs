@@ -156,16 +156,19 @@ pub(crate) fn values_of<'a>(
         steps.spend(LOOKUP_STEPS.min(document.bytes()))?;
         return Ok(document.field(&field.identifier).map(|bytes| vec![Raw::Bytes(bytes)]));
     };
-    let mut found = path.select(document.text(), steps)?;
-    found.retain(|value| value.kind() != JsonKind::Null);
+    let matches = path.select(document.text(), steps)?;
+    let found = || matches.values().filter(|value| value.kind() != JsonKind::Null);
     let is_vector = field.shape().is_some();
-    if is_vector && found.len() > 1 {
+    if is_vector && found().nth(1).is_some() {
         return Err(invalid!("the path matches several values"));
     }
     let mut values = Vec::new();
-    for value in &found {
+    for value in found() {
+        if values.len() * VALUE_BYTES > INDEXED_BYTES_MAX {
+            return Err(invalid!("the path matches too many values"));
+        }
         if value.kind() != JsonKind::Array {
-            values.push(Raw::Json(*value));
+            values.push(Raw::Json(value));
             continue;
         }
         let mut elements = value.children();
@@ -178,7 +181,7 @@ pub(crate) fn values_of<'a>(
             values.extend(is_kept.then_some(Raw::Json(element)));
         }
     }
-    Ok((!found.is_empty()).then_some(values))
+    Ok(found().next().is_some().then_some(values))
 }
 
 /// What the values of a text or a tag sort by.
@@ -214,7 +217,7 @@ impl<'a> Raw<'a> {
         self.bytes().len()
     }
 
-    fn text(self, field: &Field) -> Result<Cow<'a, [u8]>, Error> {
+    pub(crate) fn text(self, field: &Field) -> Result<Cow<'a, [u8]>, Error> {
         let is_tag = matches!(field.kind, Kind::Tag { .. });
         match self {
             Self::Bytes(bytes) => Ok(bytes.into()),

@@ -58,14 +58,14 @@ pub fn json_paths(bytes: &[u8]) {
     let text = parts.next().and_then(|text| Document::parse(text).ok());
     let text = text.map_or_else(|| canonical(DOCUMENT.as_bytes()), Document::into_text);
     let Ok(matches) = path.select(&text, &mut Steps::new(STEPS)) else { return };
-    for value in &matches {
+    for value in matches.values() {
         assert_eq!(canonical(value.text()), value.text(), "a match is a whole value");
     }
 
     let new = Document::parse(br#"{"a":null,"b":{"c":[1]}}"#).expect("it is JSON");
     let mut edits: [Edit<'_>; 3] = Default::default();
     let [set, merge, remove] = &mut edits;
-    let _ = matches.iter().try_for_each(|value| set.set(*value, &new));
+    let _ = matches.values().try_for_each(|value| set.set(value, &new));
     let _ = merge.merge(matches.clone(), &new, &mut Steps::new(STEPS));
     if !path.is_root() {
         remove.remove(matches);

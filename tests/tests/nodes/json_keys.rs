@@ -33,6 +33,26 @@ struct Document {
 }
 
 #[test]
+fn a_write_with_many_matches_takes_little_memory_also_in_a_replay() {
+    const MATCHES: u64 = 500_000;
+    let mut cluster = Cluster::start_steady(1, &["--partitions=1"]);
+    let zeros = json!(vec![0; MATCHES as usize]).to_string();
+    let mut own = client(&cluster, 0);
+    cmd("JSON.SET").arg(&["d", "$", &zeros]).exec(&mut own).unwrap();
+    let most = cluster.most_memory(0) + 64 * MATCHES;
+    for line in ["JSON.NUMINCRBY d $[*] 1", "JSON.MERGE d $[*] {}", "JSON.SET d $[*] 7"] {
+        let mut words = line.split(' ');
+        cmd(words.next().unwrap()).arg(words.collect::<Vec<_>>()).exec(&mut own).unwrap();
+        assert!(cluster.most_memory(0) < most, "{line}: {} bytes", cluster.most_memory(0));
+    }
+    cluster.kill(0);
+    cluster.restart(0);
+    let last = || cmd("JSON.GET").arg(&["d", "[-1]"]).query(&mut client(&cluster, 0)).ok();
+    assert_eq!(until::<String>("the log is applied", last), "7");
+    assert!(cluster.most_memory(0) < most, "the replay: {} bytes", cluster.most_memory(0));
+}
+
+#[test]
 fn small_and_large_documents_pass_through_all_that_happens_to_keys() {
     let cluster = Cluster::start(3, &["--partitions=4", "--patience-ms=30s"]);
     let mut site = Site { client: client(&cluster, 1), cluster, documents: BTreeMap::new() };

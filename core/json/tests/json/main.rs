@@ -17,6 +17,6 @@ fn select(path: &str, text: &str) -> Result<(Vec<String>, u64), Limit> {
     let mut steps = Steps::new(u64::MAX);
     steps.allow(text.len());
     let matches = Path::parse(path.as_bytes()).unwrap().select(text.as_bytes(), &mut steps)?;
-    let texts = matches.iter().map(|value| String::from_utf8(value.text().into()).unwrap());
+    let texts = matches.values().map(|value| String::from_utf8(value.text().into()).unwrap());
     Ok((texts.collect(), steps.taken()))
 }

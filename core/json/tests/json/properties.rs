@@ -148,7 +148,7 @@ fn paths_read_and_change_the_same_values_as_in_a_tree() {
         let matches = Path::parse(path.as_bytes()).unwrap().select(text.as_bytes(), steps).unwrap();
         let document = Document::parse(new.to_string().as_bytes()).unwrap();
         let [mut set, mut merge, mut remove]: [Edit<'_>; 3] = Default::default();
-        matches.iter().try_for_each(|value| set.set(*value, &document)).unwrap();
+        matches.values().try_for_each(|value| set.set(value, &document)).unwrap();
         merge.merge(matches.clone(), &document, steps).unwrap();
         remove.remove(matches);
         let mut check = |edit: Edit<'_>, change: &dyn Fn(Value) -> Option<Value>| {

@@ -3,7 +3,7 @@
 //! With a legacy path, each has its own reply to a missing key, to a missing value and to one of
 //! another kind. Those are the replies of Redis, however little they have in common.
 
-use driftless_json::{Document, Kind, Number, Steps, Value, position};
+use driftless_json::{Document, Kind, Matches, Number, Steps, Value, position};
 
 use crate::command::connection::{container, help};
 use crate::command::numbers::integer;
@@ -71,29 +71,29 @@ impl<'a> Otherwise<'a> {
 
 /// Lets `put` reply for each match that has the wanted kind, or for the first of a legacy path.
 fn report<'a>(
-    matches: Option<&[Value<'_>]>,
+    matches: Option<&Matches<'_>>,
     target: &Target<'a>,
     wanted: Option<Kind>,
     otherwise: &Otherwise<'a>,
     reply: &mut Reply<'_>,
     mut put: impl FnMut(Value<'_>, &mut Reply<'_>) -> Put,
 ) -> Done<'a> {
-    let lacked = |value: &Value<'_>| wanted.filter(|kind| value.kind() != *kind);
-    match (matches, target.is_legacy()) {
-        (None, _) => otherwise.no_key.map_or_else(|| null(reply), Err),
-        (Some([]), true) => otherwise.no_match.map_or_else(|| null(reply), Err),
-        (Some([first, ..]), true) => match lacked(first) {
-            None => put(*first, reply),
-            Some(kind) if otherwise.is_wrong_type => Err(wrong_kind(kind, *first)),
-            Some(kind) => Err(target.lacks(kind)),
-        },
-        (Some(all), false) => {
-            reply.array(all.len());
-            all.iter().try_for_each(|value| match lacked(value) {
-                None => put(*value, reply),
-                Some(_) => null(reply),
-            })
-        }
+    let lacked = |value: Value<'_>| wanted.filter(|kind| value.kind() != *kind);
+    let Some(matches) = matches else { return otherwise.no_key.map_or_else(|| null(reply), Err) };
+    if !target.is_legacy() {
+        reply.array(matches.len());
+        return matches.values().try_for_each(|value| match lacked(value) {
+            None => put(value, reply),
+            Some(_) => null(reply),
+        });
+    }
+    let Some(first) = matches.first() else {
+        return otherwise.no_match.map_or_else(|| null(reply), Err);
+    };
+    match lacked(first) {
+        None => put(first, reply),
+        Some(kind) if otherwise.is_wrong_type => Err(wrong_kind(kind, first)),
+        Some(kind) => Err(target.lacks(kind)),
     }
 }
 
@@ -114,7 +114,7 @@ fn ask<'a>(
     Read::run(args, view, reply, |read, reply| {
         let target = &Target::last(args, 2)?;
         let matches = read.select(args.at(1), &target.path)?;
-        report(matches.as_deref(), target, wanted, &otherwise(target), reply, |value, reply| {
+        report(matches.as_ref(), target, wanted, &otherwise(target), reply, |value, reply| {
             put(value, &mut read.steps, reply)
         })
     })
@@ -264,7 +264,7 @@ fn arrindex<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
         let matches = read.select(args.at(1), &target.path)?;
         let otherwise = &Otherwise { no_key: Some(target.absent()), ..Otherwise::usual(target) };
         let steps = &mut read.steps;
-        report(matches.as_deref(), target, Some(Kind::Array), otherwise, reply, |array, reply| {
+        report(matches.as_ref(), target, Some(Kind::Array), otherwise, reply, |array, reply| {
             let len = array.count(steps)?;
             let start = position(start, len).unwrap_or(0);
             let stop = if stop == 0 { len } else { position(stop, len).unwrap_or(0) };

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use driftless_json::{Layout, Limit, PATH_BYTES_MAX, Steps, Value, quote};
+use driftless_json::{Layout, Limit, Matches, PATH_BYTES_MAX, Steps, Value, quote};
 
 use crate::command::run::{Done, Stop, View};
 use crate::command::spec::access::{ACCESS, RO};
@@ -103,10 +103,10 @@ fn mget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
                 matches => matches?,
             };
             let mut text = Text { bytes: Vec::new(), steps: &mut read.steps, reply };
-            match (matches.as_deref(), target.is_legacy()) {
-                (None, _) | (Some([]), true) => reply.null(),
-                (Some([first, ..]), true) => text.send_as(first.text(), Layout::default())?,
-                (Some(all), false) => {
+            match (matches.as_ref().and_then(Matches::first), &matches, target.is_legacy()) {
+                (_, None, _) | (None, _, true) => reply.null(),
+                (Some(first), _, true) => text.send_as(first.text(), Layout::default())?,
+                (_, Some(all), false) => {
                     text.add_list(all)?;
                     text.send(Layout::default())?;
                 }
@@ -151,10 +151,10 @@ impl Text<'_, '_> {
         }
     }
 
-    fn add_list(&mut self, values: &[Value<'_>]) -> Result<(), Limit> {
-        let len: usize = values.iter().map(|value| value.text().len() + 1).sum();
+    fn add_list(&mut self, matches: &Matches<'_>) -> Result<(), Limit> {
+        let len: usize = matches.values().map(|value| value.text().len() + 1).sum();
         if self.reserve(len.max(1) + 1)? {
-            Value::put_array(values.iter().map(|value| value.text()), &mut self.bytes);
+            Value::put_array(matches.values().map(Value::text), &mut self.bytes);
         }
         Ok(())
     }

@@ -81,7 +81,7 @@ impl<'a> Assignment<'a> {
                     (true, Mode::OnlyExisting) | (false, Mode::OnlyNew) => return Ok(false),
                     (true, _) => return add(text, &path.place(), &value, edit, steps),
                     (false, Mode::Merge) => edit.merge(matches, &value, steps)?,
-                    (false, _) => matches.into_iter().try_for_each(|old| edit.set(old, &value))?,
+                    (false, _) => matches.values().try_for_each(|old| edit.set(old, &value))?,
                 }
                 Ok(true)
             }),
@@ -99,7 +99,8 @@ fn add(
 ) -> Result<bool, Stop<'static>> {
     match place {
         Place::Member { parent, name } => {
-            let object = parent.select(text, steps)?.pop().filter(|it| it.kind() == Kind::Object);
+            let object =
+                parent.select(text, steps)?.values().last().filter(|it| it.kind() == Kind::Object);
             Ok(object.map(|object| edit.add(object, name, value)).transpose()?.is_some())
         }
         Place::Element => Err(NO_ELEMENT.into()),
@@ -181,7 +182,7 @@ fn clear<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     let path = Target::last(args, 2)?.path;
     let count = Write::run(args, apply, |write| {
         write.edit(args.at(1), |text, edit, steps| {
-            for value in path.select(text, steps)? {
+            for value in path.select(text, steps)?.values() {
                 if let Some(cleared) = cleared(value).filter(|it| *it != value.text()) {
                     edit.replace(value, cleared);
                 }

@@ -66,8 +66,14 @@ impl Outcome {
         ELEMENT_BYTES + if let Self::Popped(Some(text)) = self { text.len() } else { 0 }
     }
 
-    fn number(&self) -> Option<Number> {
-        if let Self::Number(number) = self { Some(*number) } else { None }
+    /// It as JSON, unless it is a length or an element.
+    fn text(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::Skipped => Some(b"null".into()),
+            Self::Boolean(value) => Some(text_of(*value).into()),
+            Self::Number(number) => Some(number.to_text()),
+            Self::Length(_) | Self::Popped(_) => None,
+        }
     }
 
     fn put(&self, reply: &mut Reply<'_>) {
@@ -81,80 +87,99 @@ impl Outcome {
     }
 }
 
-/// The results of a write at all its matches.
-struct Outcomes<'a> {
-    target: Target<'a>,
-    kind: Kind,
-    all: Vec<Outcome>,
+/// The reply of a write, while that may still fail. It has only what the reply needs, because the
+/// matches may be a million.
+#[derive(Debug)]
+enum Outcomes {
+    /// A legacy path replies with the result at its last match. Without one, nothing has changed.
+    Last(Option<Outcome>),
+    /// The number of results, and their replies.
+    List(usize, Vec<u8>),
+    /// In RESP2, numbers are the text of an array. It lacks its last bracket.
+    Text(Vec<u8>),
+    /// No client waits here.
+    Discarded,
 }
 
-impl<'a> Outcomes<'a> {
-    /// Lets `change` change each match of a kind.
-    fn of<'new>(
-        args: &Args<'a>,
-        apply: Apply<'_>,
-        target: Target<'a>,
-        kind: Kind,
-        mut change: impl FnMut(Value<'_>, &mut Edit<'new>, &mut Steps) -> Result<Outcome, Stop<'a>>,
-    ) -> Result<Self, Stop<'a>> {
-        let mut all = Vec::new();
-        Write::run(args, apply, |write| {
-            let most = write.unclaimed();
-            write.returned = write.edit(args.at(1), |text, edit, steps| {
-                let mut returned = 0;
-                for value in target.path.select(text, steps)? {
-                    let is_of_kind = value.kind() == kind;
-                    let outcome =
-                        if is_of_kind { change(value, edit, steps)? } else { Outcome::Skipped };
-                    returned += outcome.bytes();
-                    all.push(outcome);
-                    if returned > most {
-                        // The claim fails, so nothing is stored.
-                        break;
-                    }
-                }
-                Ok(returned)
-            })?;
-            Ok(())
-        })?;
-        Ok(Self { target, kind, all })
-    }
-
-    /// A legacy path replies with the result at its last match. Without one, nothing has changed.
-    fn last(&self) -> Result<&Outcome, Stop<'a>> {
-        let last = self.all.iter().rfind(|outcome| !matches!(outcome, Outcome::Skipped));
-        last.ok_or(self.target.lacks(self.kind))
-    }
-
-    fn put(&self, reply: &mut Reply<'_>) -> Done<'a> {
-        if !self.target.is_legacy() {
-            self.put_all(reply);
-            return Ok(());
+impl Outcomes {
+    fn new(target: &Target<'_>, kind: Kind, reply: &Reply<'_>) -> Self {
+        match (kind, reply.proto()) {
+            (Kind::Number, Proto::Resp3) => Self::List(0, Vec::new()),
+            _ if target.is_legacy() => Self::Last(None),
+            _ if reply.is_nowhere() => Self::Discarded,
+            (Kind::Number, Proto::Resp2) => Self::Text(b"[".into()),
+            _ => Self::List(0, Vec::new()),
         }
-        match self.last()? {
-            Outcome::Boolean(value) => reply.bulk(text_of(*value)),
-            outcome => outcome.put(reply),
-        }
-        Ok(())
     }
 
-    fn put_all(&self, reply: &mut Reply<'_>) {
-        reply.array(self.all.len());
-        self.all.iter().for_each(|outcome| outcome.put(reply));
-    }
-
-    /// Numbers are a list in RESP3, and JSON text in RESP2.
-    fn put_numbers(&self, reply: &mut Reply<'_>) -> Done<'a> {
-        let text = |it: &Outcome| it.number().map_or_else(|| b"null".into(), Number::to_text);
-        match (reply.proto(), self.target.is_legacy()) {
-            (Proto::Resp3, _) => self.put_all(reply),
-            (Proto::Resp2, true) => reply.bulk(&text(self.last()?)),
-            (Proto::Resp2, false) => {
-                reply.bulk_with(|out| Value::put_array(self.all.iter().map(text), out));
+    fn add(&mut self, outcome: Outcome, proto: Proto) {
+        match self {
+            Self::Last(_) if matches!(outcome, Outcome::Skipped) => {}
+            Self::Last(last) => *last = Some(outcome),
+            Self::List(count, replies) => {
+                *count += 1;
+                outcome.put(&mut Reply::new(replies, proto));
             }
+            Self::Text(text) => {
+                text.extend((text.len() > 1).then_some(b','));
+                text.extend(outcome.text().expect("it is a number, or skipped"));
+            }
+            Self::Discarded => {}
         }
-        Ok(())
     }
+
+    /// Returns whether there was something to reply with.
+    fn put(self, reply: &mut Reply<'_>) -> bool {
+        match self {
+            Self::Last(None) => return false,
+            Self::Last(Some(last)) => match last.text() {
+                Some(text) => reply.bulk(&text),
+                None => last.put(reply),
+            },
+            Self::List(count, replies) => {
+                reply.array(count);
+                reply.raw(&replies);
+            }
+            Self::Text(mut text) => {
+                text.push(b']');
+                reply.bulk(&text);
+            }
+            Self::Discarded => {}
+        }
+        true
+    }
+}
+
+/// Lets `change` change each match of a kind, and replies with the results.
+fn change_each<'a, 'new>(
+    args: &Args<'a>,
+    apply: Apply<'_>,
+    target: &Target<'a>,
+    kind: Kind,
+    reply: &mut Reply<'_>,
+    mut change: impl FnMut(Value<'_>, &mut Edit<'new>, &mut Steps) -> Result<Outcome, Stop<'a>>,
+) -> Done<'a> {
+    let mut outcomes = Outcomes::new(target, kind, reply);
+    Write::run(args, apply, |write| {
+        let most = write.unclaimed();
+        write.returned = write.edit(args.at(1), |text, edit, steps| {
+            let mut returned = 0;
+            for value in target.path.select(text, steps)?.values() {
+                let is_of_kind = value.kind() == kind;
+                let outcome =
+                    if is_of_kind { change(value, edit, steps)? } else { Outcome::Skipped };
+                returned += outcome.bytes();
+                if returned > most {
+                    // The claim fails, so nothing is stored.
+                    break;
+                }
+                outcomes.add(outcome, reply.proto());
+            }
+            Ok(returned)
+        })?;
+        Ok(())
+    })?;
+    if outcomes.put(reply) { Ok(()) } else { Err(target.lacks(kind)) }
 }
 
 /// JSON.ARRAPPEND key path value [value ...].
@@ -177,15 +202,14 @@ fn insert<'a>(
     let target = Target::parse(args.at(2))?;
     let first = if index.is_some() { 4 } else { 3 };
     let elements = Document::parse_all(args.iter().skip(first))?;
-    let outcomes = Outcomes::of(args, apply, target, Kind::Array, |array, edit, steps| {
+    change_each(args, apply, &target, Kind::Array, reply, |array, edit, steps| {
         let len = array.count(steps)?;
         let at = index.map_or(Some(len), |index| position(index, len));
         let at = at.filter(|at| *at <= len).ok_or(OUT_OF_BOUNDS)?;
         let before = if at < len { array.child(at, steps)? } else { None };
         edit.insert(array, before, &elements)?;
         Ok(Outcome::Length(len + args.len() - first))
-    });
-    outcomes?.put(reply)
+    })
 }
 
 /// JSON.ARRPOP key [path [index]]. An index outside of an array names the nearest end.
@@ -196,14 +220,13 @@ fn arrpop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     afford_arguments(args, &apply)?;
     let target = Target::parse(args.get(2).unwrap_or(Target::DEFAULT))?;
     let index = args.get(3).map_or(Ok(-1), integer)?;
-    let outcomes = Outcomes::of(args, apply, target, Kind::Array, |array, edit, steps| {
+    change_each(args, apply, &target, Kind::Array, reply, |array, edit, steps| {
         let len = array.count(steps)?;
         let at = position(index, len).unwrap_or(0).min(len.saturating_sub(1));
         let element = array.child(at, steps)?;
         edit.remove(element.into_iter().collect());
         Ok(Outcome::Popped(element.map(|element| element.text().to_vec())))
-    });
-    outcomes?.put(reply)
+    })
 }
 
 /// JSON.ARRTRIM key path start stop. The range includes `stop`, like that of LTRIM.
@@ -212,14 +235,13 @@ fn arrtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
     let target = Target::parse(args.at(2))?;
     let start = integer(args.at(3))?;
     let stop = integer(args.at(4))?;
-    let outcomes = Outcomes::of(args, apply, target, Kind::Array, |array, edit, steps| {
+    change_each(args, apply, &target, Kind::Array, reply, |array, edit, steps| {
         let len = array.count(steps)?;
         let start = position(start, len).unwrap_or(0);
         let end = position(stop, len).map_or(0, |last| len.min(last + 1));
         edit.keep(array, start..end, steps)?;
         Ok(Outcome::Length(end.saturating_sub(start)))
-    });
-    outcomes?.put(reply)
+    })
 }
 
 /// JSON.STRAPPEND key [path] value.
@@ -232,23 +254,21 @@ fn strappend<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Do
     };
     let suffix = Document::parse(args.at(args.len() - 1))?;
     let added = suffix.value().string().ok_or_else(|| wrong_kind(Kind::String, suffix.value()))?;
-    let outcomes = Outcomes::of(args, apply, target, Kind::String, |string, edit, steps| {
+    change_each(args, apply, &target, Kind::String, reply, |string, edit, steps| {
         edit.append(string, &suffix);
         Ok(Outcome::Length(string_len(string, steps)? + added.len()))
-    });
-    outcomes?.put(reply)
+    })
 }
 
 /// JSON.TOGGLE key path.
 fn toggle<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
     let target = Target::parse(args.at(2))?;
-    let outcomes = Outcomes::of(args, apply, target, Kind::Boolean, |old, edit, _| {
+    change_each(args, apply, &target, Kind::Boolean, reply, |old, edit, _| {
         let new = old.text() != text_of(true);
         edit.replace(old, text_of(new));
         Ok(Outcome::Boolean(new))
-    });
-    outcomes?.put(reply)
+    })
 }
 
 fn text_of(boolean: bool) -> &'static [u8] {
@@ -275,11 +295,10 @@ fn calculate<'a>(
     let target = Target::parse(args.at(2))?;
     let operand = Document::parse(args.at(3))?;
     let operand = operand.value().number().ok_or(wrong_kind(Kind::Number, operand.value()))?;
-    let outcomes = Outcomes::of(args, apply, target, Kind::Number, |old, edit, steps| {
+    change_each(args, apply, &target, Kind::Number, reply, |old, edit, steps| {
         steps.spend(Number::STEPS)?;
         let new = old.number().and_then(|old| operation(old, operand)).ok_or(OVERFLOW)?;
-        edit.replace(old, new.to_text());
+        edit.replace(old, &new.to_text());
         Ok(Outcome::Number(new))
-    });
-    outcomes?.put_numbers(reply)
+    })
 }

@@ -8,7 +8,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use driftless_json::{Document, Edit, Limit, Path, Steps, Value};
+use driftless_json::{Document, Edit, Limit, Matches, Path, Steps, Value};
 
 use crate::command::run::{Apply, Done, Keys, Stop, View};
 use crate::command::types::json::fault::NO_KEY;
@@ -60,7 +60,7 @@ impl<'v> Read<'v> {
         &mut self,
         name: &[u8],
         path: &Path,
-    ) -> Result<Option<Vec<Value<'v>>>, Stop<'static>> {
+    ) -> Result<Option<Matches<'v>>, Stop<'static>> {
         let Some(text) = self.document(name)? else { return Ok(None) };
         Ok(Some(path.select(text, &mut self.steps)?))
     }
