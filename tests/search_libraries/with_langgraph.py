@@ -33,6 +33,8 @@ NAMESPACES = [
     ("a", "teams"),
     ("teams", "a"),
     ("teams", "the"),
+    ("users", "will", "notes"),
+    ("users", "notes"),
     ("teams", "3f2b8c1e-77aa-4c0d-9e1f-0123456789ab"),
     ("teams", "carol@example", "to do"),
     ("teams", "köln", "7"),

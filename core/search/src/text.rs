@@ -65,6 +65,28 @@ pub(crate) fn is_separator(letter: char) -> bool {
     is_punctuation || letter.is_whitespace()
 }
 
+/// Whether a character is a separator beyond ASCII. For Redis, those are letters.
+pub(crate) fn is_foreign_separator(letter: char) -> bool {
+    !letter.is_ascii() && is_separator(letter)
+}
+
+/// The number with a minus or a point at the beginning of a query, or else an empty text. It is one
+/// word, so `-5` is no negation.
+pub(crate) fn number_at(text: &str) -> &str {
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    if !unsigned.starts_with(is_digit) {
+        return "";
+    }
+    let fraction = unsigned.trim_start_matches(is_digit).strip_prefix('.');
+    let last_part = fraction.filter(|it| it.starts_with(is_digit)).unwrap_or(unsigned);
+    if last_part.len() == text.len() {
+        return "";
+    }
+    let rest = last_part.trim_start_matches(|letter| !is_separator(letter));
+    &text[..text.len() - rest.len()]
+}
+
 /// Whether a word can begin with a character.
 pub(crate) fn begins_word(letter: char) -> bool {
     letter == '\\' || !is_separator(letter)

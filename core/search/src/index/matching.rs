@@ -8,12 +8,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::{Range, RangeInclusive};
 
+use crate::analysis::values_of;
 use crate::error::Error;
 use crate::field::FieldId;
 use crate::index::record::{self, Posting};
 use crate::index::{Document, Id, Reader, Records, SEEK_STEPS, VISIT_STEPS, sets};
 use crate::query::{Matching, Node, Phrase, Probe, Term};
 use crate::stem::{root_of, stem};
+use crate::text;
 
 /// Passing this many records takes as long as one search.
 const VISITS_A_SEEK: usize = SEEK_STEPS / VISIT_STEPS;
@@ -25,6 +27,8 @@ const STEM_BYTE_STEPS: usize = 8;
 /// The steps for counting a position in a posting, and those for matching it in a phrase.
 const COUNT_STEPS: usize = 2;
 const PHRASE_STEPS: usize = 64;
+/// The steps for splitting a byte of a text into words.
+const TEXT_BYTE_STEPS: usize = 16;
 /// A distance takes a step for this many bytes of a vector.
 const VECTOR_BYTES_A_STEP: usize = 8;
 
@@ -103,7 +107,14 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let mut found = Vec::new();
         for &field in phrase.fields.iter() {
             let weight = self.index.definition.field(field).weight().expect("it is a text field");
-            if let [term] = &phrase.terms[..] {
+            if let Some(all) = &phrase.with_stop_words {
+                let starts = self.starts(field, &phrase.terms, within)?;
+                for of_one in starts.chunk_by(|(one, _), (other, _)| one == other) {
+                    let (id, _) = of_one[0];
+                    let count = self.count_in_texts(id, field, all)?;
+                    found.extend(vec![Frequency { id, weighted: weight }; count]);
+                }
+            } else if let [term] = &phrase.terms[..] {
                 self.each_posting(field, term, within, COUNT_STEPS, |posting| {
                     let count = posting.positions().count() as u32;
                     found.push(Frequency { id: posting.id, weighted: weight * f64::from(count) });
@@ -194,7 +205,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
                 }
             }
             Node::Weighted(_, part) => size = self.estimate(part)?,
-            Node::Phrase(Phrase { fields, terms }) => {
+            Node::Phrase(Phrase { fields, terms, .. }) => {
                 for field in fields.iter() {
                     size += self.candidates(*field, &terms[0])?.len();
                 }
@@ -282,6 +293,23 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         Ok(starts)
     }
 
+    /// How often some terms follow one another in a field of a document, with its stop words.
+    fn count_in_texts(&mut self, id: Id, field: FieldId, terms: &[Term]) -> Result<usize, Error> {
+        let index = self.index;
+        let field = index.definition.field(field);
+        let document = &index.entry(id).document;
+        self.steps.allow(document.bytes());
+        let mut count = 0;
+        for value in values_of(field, document, self.steps)?.unwrap_or_default() {
+            let bytes = value.text(field)?;
+            self.spend(bytes.len() * (TEXT_BYTE_STEPS + terms.len()))?;
+            let has_terms = |words: &&[String]| terms.iter().zip(*words).all(|(a, b)| a.fits(b));
+            let words = text::words(&text::decode(&bytes));
+            count += words.windows(terms.len()).filter(has_terms).count();
+        }
+        Ok(count)
+    }
+
     /// Visits the postings of all words or tags that a term stands for. Some may lie outside of
     /// `within`. A visit takes `position_steps` for each position.
     fn each_posting(
@@ -325,10 +353,8 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             ranks.start = run.ranks.end;
             let word = record::term_in(&run.head);
             let fits = match matching {
-                Matching::Exact | Matching::Prefix => true,
                 Matching::Stem => self.stem(word)? == own_stem,
-                Matching::Suffix => word.ends_with(text),
-                Matching::Infix => word.contains(text),
+                _ => term.fits(word),
             };
             runs.extend(fits.then_some(run));
         }

@@ -9,7 +9,7 @@ use crate::analysis::fold_tag;
 use crate::error::{Error, invalid, quoted};
 use crate::field::FieldId;
 use crate::index::ordered;
-use crate::query::parser::{Parsed, Parser, Stars, join};
+use crate::query::parser::{Fields, Parsed, Parser, Stars, join};
 use crate::query::phrases::{lacks_empty, unescape};
 use crate::query::{Matching, Node, Term};
 use crate::text;
@@ -42,7 +42,14 @@ impl<'p> Parser<'p> {
         fields.sort_unstable();
         fields.dedup();
         fields.iter().try_for_each(|id| self.check_type(*id, "TEXT"))?;
-        self.operand(&fields.into())
+        if let Some(outer) = &self.named {
+            fields.retain(|id| outer.contains(id));
+        }
+        let fields = Fields::from(fields);
+        let outer = self.named.replace(fields.clone());
+        let operand = self.operand(&fields);
+        self.named = outer;
+        operand
     }
 
     /// Reads the rest of `ismissing(@field)`.

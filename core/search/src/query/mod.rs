@@ -65,10 +65,13 @@ pub(crate) enum Node {
 pub(crate) struct Phrase {
     pub(crate) fields: Rc<[FieldId]>,
     pub(crate) terms: Vec<Term>,
+    /// The terms with the stop words among them, if it has any. No index has those, so the texts
+    /// that have the other terms are read.
+    pub(crate) with_stop_words: Option<Vec<Term>>,
 }
 
 /// The words or tags that some text stands for.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Term {
     pub(crate) text: String,
     pub(crate) matching: Matching,
@@ -229,7 +232,22 @@ impl<'a> Query<'a> {
     }
 }
 
+impl Term {
+    /// Whether it stands for a word, apart from stems.
+    pub(crate) fn fits(&self, word: &str) -> bool {
+        match self.matching {
+            Matching::Exact | Matching::Stem => word == self.text,
+            Matching::Prefix => word.starts_with(&self.text),
+            Matching::Suffix => word.ends_with(&self.text),
+            Matching::Infix => word.contains(&self.text),
+        }
+    }
+}
+
 impl Node {
+    /// The empty set.
+    const NOTHING: Self = Self::Or(Vec::new());
+
     fn add_scored<'q>(&'q self, weight: f64, scored: &mut Vec<Scored<'q>>) {
         match self {
             Self::And(parts) | Self::Or(parts) => {

@@ -4,15 +4,20 @@
 //! |---|---|---|
 //! | `a b \| c (d)` | `((a b) \| c) (d)` | `(a b) \| (c (d))` |
 //! | `-a b` | `-(a b)` | `(-a) b` |
+//! | `-a -b`, `-a "b"` | `(-a) (-b)`, `(-a) "b"` | the same |
 //! | `@f:a b` | `@f:(a b)` | `(@f:a) b` |
 //!
 //! Only dialect 2 has parameters, vectors and comparisons.
+//!
+//! **Invariant: the parser drops only what Redis drops**: a stop word that stands by itself, and
+//! punctuation of ASCII without a meaning. Programs delete the keys that a filter matches.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cell::Cell;
 
 use driftless_json::Steps;
 
@@ -28,7 +33,7 @@ use crate::words::{check_weight, keyword, parse_number};
 /// The punctuation that has a meaning between words. All other only separates them.
 const SYNTAX: &str = "()|-~@\"*%$\\:{}[]";
 
-/// `None`: the part has only stop words, so its neighbours decide.
+/// `None`: the part has only bare stop words, so its neighbours decide.
 pub(super) type Parsed = Result<Option<Node>, Error>;
 /// The text fields in which words are searched.
 pub(super) type Fields = Rc<[FieldId]>;
@@ -40,6 +45,8 @@ pub(super) struct Parser<'p> {
     /// The text that is left.
     pub(super) rest: &'p str,
     pub(super) probes: Vec<Probe>,
+    /// The text fields whose operand is being read.
+    pub(super) named: Option<Fields>,
     steps: &'p mut Steps,
     /// The length of the whole text, and the same with the parameters so far.
     length: usize,
@@ -68,6 +75,7 @@ pub(super) fn parse<'a>(
         definition,
         rest: &text,
         probes: Vec::new(),
+        named: None,
         steps,
         length: text.len(),
         expanded: request.text.len(),
@@ -81,7 +89,7 @@ pub(super) fn parse<'a>(
     if parser.peek().is_some() {
         return Err(parser.syntax_error());
     }
-    let filter = filter.unwrap_or(Node::Or(Vec::new()));
+    let filter = filter.unwrap_or(Node::NOTHING);
     Ok(Query { request, filter, probes: parser.probes, knn, sort_by: None, outputs: Vec::new() })
 }
 
@@ -96,10 +104,19 @@ impl<'p> Parser<'p> {
         }
     }
 
-    /// In dialect 1, plain words in a row bind more tightly than `|`.
+    /// One part, or else words in a row, which bind most tightly. In dialect 1, neither of the
+    /// first two is a stop word. In dialect 2, the second is a parameter.
     fn run(&mut self, fields: &Fields) -> Parsed {
-        let has_word = |it: &mut Self| it.has_part() && it.rest.starts_with(text::begins_word);
-        if has_word(self) { self.all_of(has_word, |it| it.part(fields)) } else { self.part(fields) }
+        let count = Cell::new(0);
+        let joins = |it: &mut Self| {
+            let Some(word) = it.next_plain_word() else { return false };
+            match count.replace(count.get() + 1) {
+                1 if it.is_modern() => word.starts_with('$'),
+                0 | 1 => it.is_modern() || !it.definition.is_stop_word(&text::fold(word)),
+                _ => true,
+            }
+        };
+        if joins(self) { self.all_of(joins, |it| it.part(fields)) } else { self.part(fields) }
     }
 
     fn any_of(&mut self, mut part: impl FnMut(&mut Self) -> Parsed) -> Parsed {
@@ -122,9 +139,19 @@ impl<'p> Parser<'p> {
         Ok(join(parts, Node::And))
     }
 
-    /// What a `-` or the name of a text field applies to.
+    /// What the name of a text field applies to.
     pub(super) fn operand(&mut self, fields: &Fields) -> Parsed {
-        if self.is_modern() { self.part(fields) } else { self.expression(fields) }
+        if self.is_modern() { self.run(fields) } else { self.any_of(|it| it.run(fields)) }
+    }
+
+    /// What a `-` applies to.
+    fn negated(&mut self, fields: &Fields) -> Parsed {
+        let goes_on = |it: &mut Self| {
+            !it.is_modern()
+                && it.has_part()
+                && !(it.rest.starts_with(['-', '~', '"']) && text::number_at(it.rest).is_empty())
+        };
+        self.all_of(goes_on, |it| it.operand(fields))
     }
 
     /// One part with its attributes. All recursion passes here.
@@ -147,10 +174,15 @@ impl<'p> Parser<'p> {
         } else if self.take("(") {
             let inner = self.expression(fields)?;
             self.expect(")").map(|()| inner)
+        } else if !text::number_at(self.rest).is_empty() {
+            self.phrase(fields)
         } else if self.take("-") {
-            Ok(self.operand(fields)?.map(|node| Node::Not(Box::new(node))))
+            Ok(self.negated(fields)?.map(|node| Node::Not(Box::new(node))))
         } else if self.take("~") {
             Ok(self.part(fields)?.map(|node| Node::Optional(Box::new(node))))
+        } else if self.is_modern() && self.named.is_some() && self.names_field() {
+            // The outer field has no value, as after an empty variable in a template.
+            Err(self.syntax_error())
         } else if self.take("@") {
             self.clause()
         } else if self.is_modern() && self.take("ismissing(") {
@@ -202,6 +234,22 @@ impl<'p> Parser<'p> {
         self.request.dialect >= 2
     }
 
+    /// The word, number or parameter that follows, as it is written, unless it has a `*`.
+    fn next_plain_word(&mut self) -> Option<&'p str> {
+        self.has_part().then_some(())?;
+        let mut rest = &self.rest[text::number_at(self.rest).len()..];
+        if rest.len() == self.rest.len() {
+            rest = rest.strip_prefix('$').unwrap_or(rest);
+            text::take_word(&mut rest);
+        }
+        let word = &self.rest[..self.rest.len() - rest.len()];
+        (!word.is_empty() && !rest.starts_with('*')).then_some(word)
+    }
+
+    fn names_field(&self) -> bool {
+        self.rest.starts_with('@') || self.rest.starts_with("ismissing(")
+    }
+
     /// Skips punctuation without a meaning. Returns whether a further part follows.
     fn has_part(&mut self) -> bool {
         loop {
@@ -211,13 +259,21 @@ impl<'p> Parser<'p> {
             if SYNTAX.contains(next) || text::begins_word(next) || self.has_single_quotes() {
                 return next != ')' && next != '|';
             }
-            self.rest = &self.rest[next.len_utf8()..];
+            if next.is_ascii() {
+                self.rest = &self.rest[1..];
+                continue;
+            }
+            let behind = self.rest.trim_start_matches(text::is_foreign_separator);
+            if !behind.starts_with(text::begins_word) {
+                return true;
+            }
+            self.rest = behind;
         }
     }
 
     /// The next character after white space.
     pub(super) fn peek(&mut self) -> Option<char> {
-        self.rest = self.rest.trim_start();
+        self.rest = self.rest.trim_ascii_start();
         self.rest.chars().next()
     }
 

@@ -2,8 +2,10 @@
 //!
 //! An escaped separator has two meanings. A document with `e\-mail` has the one word `e-mail`, and
 //! one with `x.y` has two words. Libraries escape in queries whatever their documents have. So
-//! `x\.y` finds both the word and the phrase of its parts. But no part stands for the whole, if the
-//! others are stop words: a store would take the namespace `users` for `users\.will`.
+//! `x\.y` finds both the word and the phrase of its parts.
+//!
+//! A stop word in a phrase has to be in the text too. Otherwise `"IT support"` would find every
+//! kind of support, and a store would take the namespace `users` for `users\.will`.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -31,18 +33,27 @@ impl<'p> Parser<'p> {
             if quoted.is_empty() {
                 return self.empty_text(fields).map(Some);
             }
-            return Ok(self.either_meaning(&text::words(quoted), Stars::default(), fields));
+            return Ok(Some(self.either_meaning(&text::words(quoted), Stars::default(), fields)));
+        }
+        if self.take_foreign_separators() {
+            // Redis takes them for a word.
+            return Ok(Some(Node::NOTHING));
         }
         let before = self.take("*");
         if before && self.rest.starts_with('"') {
             return Err(unsupported(STAR_BESIDE_QUOTES));
         }
         if before && !self.rest.starts_with(|letter| letter == '$' || text::begins_word(letter)) {
-            return Ok(Some(Node::All));
+            return if self.named.is_some() {
+                Err(self.syntax_error())
+            } else {
+                Ok(Some(Node::All))
+            };
         }
-        let word = match self.parameter()? {
+        let parameter = self.parameter()?;
+        let word = match parameter {
             Some(value) => text::decode(value),
-            None => self.name()?,
+            None => self.number_or_name()?,
         };
         if word.is_empty() {
             return self.empty_text(fields).map(Some);
@@ -50,15 +61,35 @@ impl<'p> Parser<'p> {
         let stars = Stars { before, after: self.take_adjacent("*") };
         // An apostrophe begins no phrase.
         self.take_adjacent("'");
+        self.take_foreign_separators();
         let is_plain = self.wildcard(stars)?.is_none();
-        let mut node = self.either_meaning(&[text::fold(&word)], stars, fields);
-        if let Some(Node::Phrase(phrase)) = &mut node
+        let has_escapes = matches!(word, Cow::Owned(_));
+        let word = text::fold(&word);
+        if is_plain && parameter.is_none() && !has_escapes && self.definition.is_stop_word(&word) {
+            return Ok(None);
+        }
+        let mut node = self.either_meaning(&[word], stars, fields);
+        if let Node::Phrase(phrase) = &mut node
+            && phrase.terms.len() == 1
             && is_plain
             && !self.request.is_verbatim
         {
             phrase.terms[0].matching = Matching::Stem;
         }
-        Ok(node)
+        Ok(Some(node))
+    }
+
+    fn number_or_name(&mut self) -> Result<Cow<'p, str>, Error> {
+        let number = text::number_at(self.rest);
+        self.rest = &self.rest[number.len()..];
+        if number.is_empty() { self.name() } else { Ok(number.into()) }
+    }
+
+    /// Takes the separators beyond ASCII that follow right here. Returns whether there are any.
+    fn take_foreign_separators(&mut self) -> bool {
+        let before = self.rest.len();
+        self.rest = self.rest.trim_start_matches(text::is_foreign_separator);
+        self.rest.len() < before
     }
 
     /// Whether a text in single quotes follows, which only dialect 2 has.
@@ -93,34 +124,41 @@ impl<'p> Parser<'p> {
             return Err(lacks_empty());
         }
         let terms = vec![Term { text: String::new(), matching: Matching::Exact }];
-        Ok(Node::Phrase(Phrase { fields: fields.clone(), terms }))
+        Ok(Node::Phrase(Phrase { fields: fields.clone(), terms, with_stop_words: None }))
     }
 
     /// The words as they are, or else split at their escaped separators.
-    fn either_meaning(&self, words: &[String], stars: Stars, fields: &Fields) -> Option<Node> {
+    fn either_meaning(&self, words: &[String], stars: Stars, fields: &Fields) -> Node {
         let whole: Vec<&str> = words.iter().map(String::as_str).collect();
         let parts = whole.iter().flat_map(|word| word.split(text::is_separator));
         let parts: Vec<&str> = parts.collect();
-        let mut meanings = vec![self.terms(&whole, stars)];
-        let split = (parts != whole).then(|| self.terms(&parts, stars));
-        meanings.extend(split.filter(|terms| terms.len() > 1));
-        meanings.retain(|terms| !terms.is_empty());
-        let phrase = |terms| Node::Phrase(Phrase { fields: fields.clone(), terms });
-        join(meanings.into_iter().map(phrase).collect(), Node::Or)
+        let split = (parts != whole).then(|| terms_of(&parts, stars));
+        // No single part stands for the whole: `c\+\+` is not `c`.
+        let split = split.filter(|terms| terms.len() > 1);
+        let meanings = [terms_of(&whole, stars)].into_iter().chain(split);
+        let phrases = meanings.filter_map(|terms| self.phrase_of(terms, fields));
+        join(phrases.map(Node::Phrase).collect(), Node::Or).unwrap_or(Node::NOTHING)
     }
 
-    /// The terms of words in a row. The stars belong to the first and the last of them.
-    fn terms(&self, words: &[&str], stars: Stars) -> Vec<Term> {
-        let term = |(at, word): (usize, &&str)| {
-            let before = stars.before && at == 0;
-            let after = stars.after && at + 1 == words.len();
-            let wildcard = Stars { before, after }.matching();
-            let is_stop_word = wildcard.is_none() && self.definition.is_stop_word(word);
-            let matching = wildcard.unwrap_or(Matching::Exact);
-            (!word.is_empty() && !is_stop_word).then(|| Term { text: (*word).into(), matching })
-        };
-        words.iter().enumerate().filter_map(term).collect()
+    /// `None` if no index has any of the terms.
+    fn phrase_of(&self, all: Vec<Term>, fields: &Fields) -> Option<Phrase> {
+        let is_stop_word =
+            |it: &Term| it.matching == Matching::Exact && self.definition.is_stop_word(&it.text);
+        let terms: Vec<Term> = all.iter().filter(|term| !is_stop_word(term)).cloned().collect();
+        let with_stop_words = (terms.len() < all.len()).then_some(all);
+        (!terms.is_empty()).then(|| Phrase { fields: fields.clone(), terms, with_stop_words })
     }
+}
+
+/// The terms of words in a row. The stars belong to the first and the last of them.
+fn terms_of(words: &[&str], stars: Stars) -> Vec<Term> {
+    let term = |(at, word): (usize, &&str)| {
+        let before = stars.before && at == 0;
+        let after = stars.after && at + 1 == words.len();
+        let matching = Stars { before, after }.matching().unwrap_or(Matching::Exact);
+        (!word.is_empty()).then(|| Term { text: (*word).into(), matching })
+    };
+    words.iter().enumerate().filter_map(term).collect()
 }
 
 /// A text without its backslashes.

@@ -119,7 +119,8 @@ fn the_deepest_query_fits_a_small_stack() {
         let index = &index_of("SCHEMA f TEXT", [("k", hash(&[("f", "x")]))]);
         let levels = [("(", ")"), ("-", ""), ("~", ""), ("@f:", ""), ("(y|x,", ")=>{$weight:1e6}")];
         for (open, close) in levels {
-            for dialect in [1, 2] {
+            // Only dialect 1 has fields within fields.
+            for dialect in 1..=if open == "@f:" { 1 } else { 2 } {
                 check(DEPTH_MAX - 1, DEPTH_MAX, |depth| {
                     let query = [open.repeat(depth), close.repeat(depth)].join("x");
                     let text = format!("{query} DIALECT {dialect}");

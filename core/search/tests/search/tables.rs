@@ -48,7 +48,7 @@ fn subsets() -> Index {
 fn dialect_1_binds_loosely() {
     let index = subsets();
     check(
-        r"x y -> xy xyz
+        r#"x y -> xy xyz
         x y | z -> xy xyz xz yz z
         x | y z -> x xy xyz xz yz
         x | y (z) -> xyz xz yz
@@ -57,6 +57,11 @@ fn dialect_1_binds_loosely() {
         -x | y -> 0 z
         (-x) y -> y yz
         z -x y -> xz yz z
+        -x -y -> 0 z
+        -x "y" -> y yz
+        -the "y" -> xy xyz y yz
+        x the | y -> xy xyz
+        @f:x -y -> x xz
         @f:x y ->
         @f:x z -> xyz xz
         @f:x @g:y -> xy xyz
@@ -65,7 +70,7 @@ fn dialect_1_binds_loosely() {
         $empty -> Syntax error at offset 0 near $empty
         @n:[1] -> Syntax error at offset 5 near ]
         @n>1 -> Syntax error at offset 2 near >1
-        *=>[KNN 1 @v $origin] -> Syntax error at offset 1 near =>[KNN",
+        *=>[KNN 1 @v $origin] -> Syntax error at offset 1 near =>[KNN"#,
         |input| hits(&index, "NOCONTENT SORTBY n", input),
     );
 }
@@ -87,6 +92,7 @@ fn dialect_2_binds_tightly() {
         x ~y -> x xy xyz xz
         @f:x y -> xy xyz
         @f:(x | y) -> x xy xyz xz
+        @f:the $p ## PARAMS 2 p y ->
         @f:-x @g:y -> y yz
         @g|f|g:(x y) -> xy xyz
         x, y; z! -> xyz
@@ -135,7 +141,9 @@ fn words_and_phrases() {
         @code:walks -> 1
         "brown dog" -> 1
         "dog brown" ->
-        "walks on a rain" -> 1
+        "walks rain" -> 1
+        "walks in the rain" -> 1
+        "walks on a rain" ->
         "dog tired" -> 2
         "bears dog" ->
         @body:e\-mail -> 2 3
@@ -404,9 +412,49 @@ fn escapes_and_quotes_find_no_other_namespace() {
         'bob users' ->
         users' bob' -> two
         @t:{e`f} -> tick
-        @t:{'users.bob'} -> two
-        @f:* -> escaped one tick two"#,
+        @t:{'users.bob'} -> two"#,
         |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
+
+#[test]
+fn no_condition_vanishes_from_a_filter() {
+    let texts = [
+        ("a", "IT", "x"),
+        ("b", "IT support", "y"),
+        ("c", "HR support", "y"),
+        ("d", "users.will.notes", "z"),
+        ("e", "users.notes", "z"),
+        ("f", "1.5", "5"),
+        ("g", "1", "5"),
+    ];
+    let document = |(key, f, g)| (key, hash(&[("f", f), ("g", g), ("t", "all"), ("k", key)]));
+    let index = index_of("SCHEMA f TEXT g TEXT t TAG k TAG SORTABLE", texts.map(document));
+    check(
+        r#"@t:{all} @f:("IT") ->
+        @t:{all} @f:"to be" ->
+        @t:{all} @f:"-" ->
+        @t:{all} @f:$word ## PARAMS 2 word IT ->
+        @t:{all} @f:i\t ->
+        @t:{all} @f:— ->
+        @t:{all} @f:-5 ->
+        @k:{a|b} -@f:"IT" -> a b
+        @f:"IT support" -> b
+        @f:"support it" ->
+        @f:"users notes" -> d e
+        @f:users\.will\.notes -> d
+        @f:users\.a\.notes ->
+        @f:users\.will\.no* -> d
+        @f:1.5 -> f
+        @f:«support» @g:y， -> b c
+        @k:{a|b} @f:it -> a b
+        @f: @t:{all} -> Syntax error at offset 4 near @t:{all}
+        @f:(@g:x) -> Syntax error at offset 4 near @g:x)
+        @f:* @t:{all} -> Syntax error at offset 5 near @t:{all}
+        @f:(@g:x) ## DIALECT 1 ->
+        @f:(hr | @g:x) ## DIALECT 1 -> c
+        @f:hr @g:y ## DIALECT 1 -> c"#,
+        |input| hits(&index, "NOCONTENT SORTBY k DIALECT 2", input),
     );
 }
 

@@ -57,8 +57,10 @@ fn filter(chance: &mut Chance, depth: usize) -> String {
             format!("@n:[{from} {}]", pick(chance, &["+inf", "2", "(2", "3", "(4"]))
         }
         2 => {
-            let terms = ["red", "rose", "blue", "re*", "ro*", "\"red rose\"", "\"rose red\""];
-            format!("{}{}", pick(chance, &["", "@w:"]), pick(chance, &terms))
+            let words = ["red", "rose", "blue", "re*", "ro*"];
+            let phrases = [r#""red rose""#, r#""rose red""#, r#""the red""#, r#""the""#];
+            let field = pick(chance, &["", "@w:"]);
+            format!("{field}{}", pick(chance, &[&words[..], &phrases].concat()))
         }
         3 => format!("-({})", filter(chance, depth - 1)),
         4 => format!("({}) ({})", filter(chance, depth - 1), filter(chance, depth - 1)),

@@ -1,6 +1,6 @@
 //! The text of a query, as dialect 2 reads it, and whether a document matches it.
 
-use super::schema::{Document, Kind, Schema, tag_of, words_of};
+use super::schema::{Document, Kind, Schema, is_stop_word, tag_of, words_of};
 
 #[derive(Debug)]
 pub(super) enum Filter {
@@ -74,12 +74,20 @@ impl Filter {
                 let mut numbers = values(Some(field)).into_iter().flat_map(|it| &it.numbers);
                 numbers.any(|it| from.allows(it - from.number) && to.allows(to.number - it))
             }
-            Self::Phrase { field, words } => {
-                texts(field).any(|text| text.windows(words.len()).any(|it| it == words))
+            Self::Phrase { field, words } => texts(field).any(|text| has_phrase(text, words)),
+            Self::Prefix { field, start } => {
+                texts(field).flatten().any(|it| it.starts_with(start) && !is_stop_word(it))
             }
-            Self::Prefix { field, start } => texts(field).flatten().any(|it| it.starts_with(start)),
         }
     }
+}
+
+/// A phrase passes over the stop words of a text, unless it has some itself. One that has nothing
+/// else matches no text.
+fn has_phrase(text: &[String], phrase: &[String]) -> bool {
+    let stop_words = phrase.iter().filter(|word| is_stop_word(word)).count();
+    let text: Vec<_> = text.iter().filter(|word| stop_words > 0 || !is_stop_word(word)).collect();
+    stop_words < phrase.len() && text.windows(phrase.len()).any(|it| it.iter().copied().eq(phrase))
 }
 
 impl Bound {
@@ -161,7 +169,8 @@ impl<'a> Parser<'a> {
             if rest.starts_with('*') {
                 return (end > 1).then(|| Filter::Prefix { field, start: word.to_lowercase() });
             }
-            word
+            // Redis drops a bare stop word, by rules that this model lacks.
+            Some(word).filter(|word| !is_stop_word(&word.to_lowercase()))?
         };
         let words = words_of(text);
         (!words.is_empty()).then_some(Filter::Phrase { field, words })

@@ -179,10 +179,14 @@ pub(super) fn tag_of(text: &str) -> String {
     text.trim().to_lowercase()
 }
 
-/// The words of a text that are no stop words, in lower case.
+/// The words of a text, in lower case.
 pub(super) fn words_of(text: &str) -> Vec<String> {
     let words = text.split(|it: char| !it.is_alphanumeric()).map(str::to_lowercase);
-    words.filter(|word| !word.is_empty() && !STOP_WORDS.split(' ').any(|it| it == word)).collect()
+    words.filter(|word| !word.is_empty()).collect()
+}
+
+pub(super) fn is_stop_word(word: &str) -> bool {
+    STOP_WORDS.split(' ').any(|it| it == word)
 }
 
 /// Takes these words, if they come next.
