@@ -12,6 +12,7 @@ mod settle;
 #[doc(hidden)]
 pub mod standalone;
 mod start;
+mod users;
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -120,6 +121,7 @@ pub async fn run_after(
     if disks.was_founded() && !node.settings.accept_loss {
         node.links.recall_past();
     }
+    let mut users = users::Users::recall(&node, &disks);
     let lobby = node.open_lobby(&ports, guests)?;
 
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
@@ -134,6 +136,7 @@ pub async fn run_after(
     check(&mut failed)?;
 
     disks.claim()?;
+    users.begin_record();
     node.retain(&mut disks);
     let recording = Recording::start(&node.settings)?;
     let saver = node.saver();
@@ -151,6 +154,15 @@ pub async fn run_after(
 
     let recorder = recording.of_membership();
     let gossip = node.start_gossip((cluster, seed), recorder, ports.gossip, publish, silent);
+    let settling = async {
+        tokio::select! {
+            biased;
+            Some(error) = failed.recv() => Err(error),
+            settled = users.settle() => settled,
+        }
+    };
+    let Some(settled) = unless_stopped(&mut stop, settling).await? else { return Ok(()) };
+    settled?;
     let _open = node.open_doors(lobby, ports.doors, ports.sentinel, gossip.seeds.clone());
     let mut report = |stage| report(stage, &node.settings, &recovered);
     report(Stage::Open);
@@ -161,6 +173,7 @@ pub async fn run_after(
         signal = stop => signal.map(|()| false).map_err(NodeError::system("waiting for a signal")),
         Some(now) = requested.recv() => Ok(now),
         Some(error) = failed.recv() => Err(error),
+        error = users.follow() => Err(error),
         never = start::follow(&node.status, &local, report) => match never {},
         never = node.follow_members(&mut disks, addresses) => match never {},
     };
@@ -373,7 +386,6 @@ impl Node {
             "driftless starts"
         );
         self.runtime_settings.capacities.log();
-        self.tls.warn_of_shared_authority(settings);
         if let Some(note) = note_on_files_of_redis(&settings.own.data_dir) {
             tracing::warn!("{note}");
         }

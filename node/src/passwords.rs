@@ -5,6 +5,7 @@
 //! process. Clients with a cached password never wait. All others wait in a queue that takes the
 //! addresses, and their passwords, in turn.
 
+mod needs;
 #[cfg(not(madsim))]
 mod queue;
 
@@ -20,6 +21,7 @@ use driftless_core::{Given, Secret, SecretOutcome, SecretWork};
 use ring::{digest, hmac};
 
 use crate::inbox::{Inbox, Note};
+pub(crate) use needs::Needs;
 #[cfg(not(madsim))]
 use queue::Queue;
 
@@ -210,6 +212,11 @@ fn hash_input(secret: &Secret) -> String {
     }
 }
 
+/// The same for a password in the settings.
+pub(crate) fn digest_of(password: &str) -> String {
+    hex(digest::digest(&digest::SHA256, password.as_bytes()).as_ref())
+}
+
 fn hex(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(2 * bytes.len());
     for byte in bytes {
@@ -219,15 +226,20 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 /// A new hash with a random salt.
-fn hash(given: &str) -> Option<String> {
+pub(crate) fn hash(given: &str) -> Option<String> {
     let mut salt = [0; 16];
     getrandom::fill(&mut salt).ok()?;
-    let salt = SaltString::encode_b64(&salt).ok()?;
+    hash_with(given, SaltString::encode_b64(&salt).ok()?.as_str())
+}
+
+/// The hash with a salt, which is in Base64.
+pub(crate) fn hash_with(given: &str, salt: &str) -> Option<String> {
+    let salt = SaltString::from_b64(salt).ok()?;
     let hash = Argon2::default().hash_password(given.as_bytes(), &salt).ok()?;
     Some(hash.to_string())
 }
 
-fn matches(given: &str, hash: &str) -> bool {
+pub(crate) fn matches(given: &str, hash: &str) -> bool {
     let Ok(hash) = PasswordHash::new(hash) else { return false };
     // A small node takes the hashes that nodes make, and those within an eighth of its memory.
     let memory = crate::system::memory_limit().map_or(u64::MAX, |bound| bound.bytes);

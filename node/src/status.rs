@@ -40,7 +40,7 @@ use driftless_core::room::{Occupancy, Resource};
 use driftless_core::{
     Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span, store,
 };
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 pub(crate) use announced::{Announced, Schedule, TlsUse};
 pub use backups::{BackupFile, Backups};
@@ -87,6 +87,8 @@ pub struct NodeStatus {
     pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
     pub(crate) early_clients: EarlyClients,
+    /// Tells that an engine has got other users.
+    pub(crate) users_changed: Notify,
     /// As in INFO. It is set when the engines start.
     pub(crate) run_id: OnceLock<String>,
     /// By engine.
@@ -241,6 +243,7 @@ impl NodeStatus {
             machine_zone: machine_zone::MachineZone::default(),
             start: start::Start::default(),
             early_clients: EarlyClients::default(),
+            users_changed: Notify::new(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),
             log_ends: (0..engines).map(|_| Arc::default()).collect(),

@@ -13,6 +13,7 @@ use clap::{Arg, Command, Parser};
 use driftless::settings::{self, Value as _};
 
 use super::redis_server::is_directive;
+use super::title;
 
 const PREFIX: &str = "DRIFTLESS_";
 /// The variable of the prompt, which has no flag.
@@ -32,7 +33,7 @@ pub(super) fn parse<T: Parser>() -> T {
         start_without_marks(T::command());
     }
     let mut command = prepare(T::command());
-    let words = with_host_name(with_subcommand(env::args_os().collect()));
+    let words = with_host_name(with_subcommand(title::arguments()));
     let matches = command.try_get_matches_from_mut(&words);
     let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
     parsed.unwrap_or_else(|error| match not_utf8(&command) {
@@ -237,7 +238,7 @@ fn with_subcommand(mut words: Vec<OsString>) -> Vec<OsString> {
 
 /// The last argument or variable that is not UTF-8, without its value, which may be a secret.
 fn not_utf8(command: &Command) -> Option<String> {
-    let argument = env::args_os().rposition(|word| word.to_str().is_none());
+    let argument = title::arguments().iter().rposition(|word| word.to_str().is_none());
     let is_wrong = |name: &String| matches!(env::var(name), Err(env::VarError::NotUnicode(_)));
     let variable = variables(command).into_iter().find(is_wrong);
     let argument = argument.map(|at| format!("argument {at}"));

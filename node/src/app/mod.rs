@@ -56,6 +56,7 @@ mod servers;
 mod show;
 mod signals;
 mod status;
+mod title;
 mod uri;
 
 use std::ffi::OsString;
@@ -225,6 +226,10 @@ type Failure = Box<dyn std::error::Error>;
 
 /// Runs the command of the command line.
 pub(crate) fn main() -> ExitCode {
+    if let Err(error) = title::hide_secrets() {
+        eprintln!("driftless: cannot hide the secrets among its arguments: {error}");
+        return ExitCode::FAILURE;
+    }
     // The programs of Redis have rules of their own for arguments and variables.
     match &program_name::arguments()[..] {
         [_, name, words @ ..] if name == "redis-server" => return redis_server::run(words),
@@ -372,10 +377,10 @@ fn ask(flags: Flags) -> io::Result<Flags> {
 /// It asks nothing: the node number leads to the data directory, which has the other answers.
 fn start_again(answered_node: Option<u32>) -> NodeError {
     log::finish(None);
-    let arguments = std::env::args_os().skip(1).filter(|word| word != "--interactive");
-    let answer = answered_node.map(|node| format!("--node-num={node}"));
-    let failure = std::env::current_exe()
-        .map(|program| std::process::Command::new(program).args(arguments).args(answer).exec());
+    let mut words = title::arguments();
+    words.retain(|word| word != "--interactive");
+    words.extend(answered_node.map(|node| format!("--node-num={node}").into()));
+    let failure = title::again(&words).map(|mut command| command.exec());
     NodeError::system("starting again")(failure.unwrap_or_else(|error| error))
 }
 

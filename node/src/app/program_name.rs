@@ -1,12 +1,11 @@
 //! Under the name of a program of Redis or Valkey, this program takes its place.
 
-use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 /// The arguments of the process, with the subcommand that the name of the program stands for.
 pub(super) fn arguments() -> Vec<OsString> {
-    let mut words: Vec<_> = env::args_os().collect();
+    let mut words = super::title::arguments();
     if let Some(subcommand) = words.first().and_then(|program| subcommand_of(program)) {
         words.insert(1, subcommand.into());
     }

@@ -19,7 +19,6 @@ mod redis_files;
 mod schedule;
 mod scratch;
 mod settings;
-mod title;
 mod users;
 
 use std::ffi::OsString;
@@ -80,12 +79,9 @@ pub(super) fn run(words: &[OsString]) -> ExitCode {
 
 /// Checks all that needs no file of data, and then serves here or in the background.
 fn start(words: &[OsString], parent: &mut Option<Parent>) -> Result<(), Failure> {
-    let words = title::hide_secrets(words).map_err(|error| {
-        format!("cannot hide the passwords of the command line: {error}: put them into a file")
-    })?;
     let directives = match parent {
         Some(parent) => parent.directives()?,
-        None => reader::read(&words)?,
+        None => reader::read(words)?,
     };
     let config = Config::check(&directives)?;
     if parent.is_none() && daemon::is_wanted(&config) {

@@ -350,6 +350,10 @@ impl Disks for Claim {
         self.past.had_ring || self.identity.membership.joined || !self.addresses().is_empty()
     }
 
+    fn path(&self) -> Option<&Path> {
+        Some(&self.path)
+    }
+
     fn claim(&mut self) -> Result<(), NodeError> {
         // The directory stays if the claim fails: another process may have claimed it meanwhile.
         create_directory(&self.path).map_err(self.failed("cannot create it"))?;

@@ -15,6 +15,7 @@ use super::claim::{ADDRESSES, IDENTITY};
 use super::keeping::KEEPING;
 use super::live::names_in;
 use super::log_folder::{LogFolder, RETAINED};
+use super::logins::LOGINS;
 use super::names::file_name;
 use super::retention::{LEDGER, PINS};
 use super::{accepted_loss, synced};
@@ -55,7 +56,7 @@ pub(super) fn check_access(path: &Path) -> Result<(), NodeError> {
     if !check.folder(path)? {
         return Ok(());
     }
-    for name in [IDENTITY, ADDRESSES, KEEPING, LEDGER] {
+    for name in [IDENTITY, ADDRESSES, KEEPING, LOGINS, LEDGER] {
         check.readable(&path.join(name))?;
     }
     for log in LogFolder::found_in(path).map_err(|error| check.refusal(path, "list", &error))? {

@@ -17,6 +17,7 @@ use super::claim::{ADDRESSES, HAD_BACKUPS, IDENTITY, instance_in};
 use super::errors::with_advice;
 use super::inventory::{Fate, Inventory, is_gone};
 use super::keeping::KEEPING;
+use super::logins::LOGINS;
 use super::names::file_name;
 use super::past::mark_founded;
 use super::private::await_deletion;
@@ -84,8 +85,10 @@ impl Watched {
         match is_unchanged.then_some(self.instance).or_else(|| instance_in(&text)) {
             Some(instance) if instance == self.instance => {
                 let read = |name| Some((name, fs::read_to_string(self.path.join(name)).ok()?));
-                let others: Vec<_> =
-                    [ADDRESSES, KEEPING, HAD_BACKUPS].into_iter().filter_map(read).collect();
+                let others: Vec<_> = [ADDRESSES, KEEPING, LOGINS, HAD_BACKUPS]
+                    .into_iter()
+                    .filter_map(read)
+                    .collect();
                 let texts = &mut self.lock().loss.texts;
                 texts.insert(IDENTITY, text);
                 texts.extend(others);

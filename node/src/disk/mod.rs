@@ -10,6 +10,7 @@ mod inventory;
 mod keeping;
 pub mod live;
 mod log_folder;
+mod logins;
 mod names;
 mod of_redis;
 mod past;
@@ -27,6 +28,7 @@ use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +45,7 @@ pub(crate) use errors::{is_damage, with_advice};
 pub use guard::Guard;
 pub use keeping::Keeping;
 pub(crate) use log_folder::LogFolder;
+pub(crate) use logins::Logins;
 pub use names::{file_name, parse_name};
 #[doc(hidden)]
 pub use of_redis::RECORD_FILE;
@@ -175,6 +178,10 @@ pub trait Disks: Send {
     /// lost. Known after the peek. A first start that has ended before the founding does not count.
     fn was_founded(&self) -> bool {
         false
+    }
+    /// The data directory. A simulated disk has none.
+    fn path(&self) -> Option<&Path> {
+        None
     }
     /// Claims the directory for this node, and creates missing files.
     fn claim(&mut self) -> Result<(), NodeError>;

@@ -64,6 +64,9 @@ impl Driver {
                 continue;
             }
             self.changes.gather(self.id, now, &event, &self.status);
+            if matches!(event, Event::UsersChanged { .. }) {
+                self.status.users_changed.notify_one();
+            }
             events::report(Some(self.id), &event, &self.status);
         }
         for event in &self.engine.extra_outputs().events {

@@ -3,7 +3,7 @@
 use driftless_core::{Liveness, NodeId};
 use ring::hmac;
 
-use super::guard::{Greeting, Trust};
+use super::guard::Greeting;
 use super::{Hello, Links, inquiry};
 use crate::settings::Settings;
 
@@ -28,20 +28,12 @@ impl Links {
         let members = self.status.members();
         let lowest = members.iter().find(|(_, member)| member.liveness == Liveness::Alive);
         let mut ours = self.hello(None, lowest.map(|(node, _)| *node));
-        ours.admission.refused = !self.admits(greeting);
         if inquiry::is_inquiry(theirs) {
             inquiry::mark(&mut ours);
         }
-        if NodeId(theirs.admission.number).is_possible() && !ours.admission.refused {
+        if NodeId(theirs.admission.number).is_possible() {
             ours.admission.number = self.vet(|it| it.reserve(theirs.admission.number));
         }
         ours
-    }
-
-    /// A lone node has needed no firewall at its port for nodes. So a second node must know its
-    /// password.
-    pub(super) fn admits(&self, theirs: &Greeting) -> bool {
-        let knows = theirs.trust != Trust::Unproven || theirs.hello.admission.proof == self.proof;
-        knows || self.proof == 0 || !self.vet(|it| it.is_alone())
     }
 }

@@ -105,7 +105,9 @@ impl Links {
     /// question has no effect on either node.
     pub async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
         let theirs = self.ask(address).await?;
-        let fits = !self.is_stranger(&theirs) && theirs.shared == self.shared;
+        // Gossip would make a member of whoever listens there.
+        let is_admitted = self.shares_identity(&theirs) || !self.gate().may_be_closed();
+        let fits = is_admitted && !self.is_stranger(&theirs) && theirs.shared == self.shared;
         fits.then_some(theirs.address)
     }
 

@@ -3,39 +3,50 @@
 //! A node with a secret always proves it if the other side can. Until it *demands* proofs, it also
 //! talks to nodes that cannot: those of release 0.1, and those that have no secret yet.
 //!
-//! While the secret changes, a node has two, and uses the one that the other side knows.
+//! While the secret changes, a node has two, and uses the one that the other side knows. Without a
+//! cluster secret, a proof is only the first step: the [`Gate`] has the last word.
 //!
 //! **Invariant: a node that demands proofs never stops, and uses nothing that lacks one.**
+
+mod dial;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use driftless_core::NodeId;
 use tokio::io::AsyncReadExt as _;
-use tokio::time::timeout;
 
 use super::discovery::lock;
+use super::gate::{Caller, Gate, Proof, Verdict, veil};
 use super::hello::HEAD_BYTES;
+use super::login::{self, Login};
 use super::proof::{self, Sealed};
 use super::secret::{Choice, Key, Purpose, SIGNATURE_BYTES, Secrets};
-use super::{Hello, HelloError, reach, versions};
+use super::{Hello, HelloError, versions};
+use crate::error::NodeError;
 use crate::net::Stream;
 use crate::settings::{MOST_NODES, Settings};
 use crate::tls::Tls;
+
+/// The proof of a node's own secret.
+const OWN: Proof = Proof::Setting(Choice::Own);
 
 /// The secret of a node, and what the node asks of others.
 #[derive(Debug)]
 pub struct Guard {
     secrets: Option<Secrets>,
-    /// Signs requests for reports in a cluster without a secret.
-    without_secret: Key,
+    /// The key of [`Proof::Directory`].
+    directory_key: Key,
+    login: Login,
+    has_cluster_secret: bool,
+    /// A process without a data directory has nothing to protect.
+    gate: Option<Gate>,
     demands: AtomicBool,
-    /// The secret that the node at each address has proven last.
-    signers: Mutex<BTreeMap<SocketAddr, Choice>>,
+    /// The last proof of the node at each address.
+    signers: Mutex<BTreeMap<SocketAddr, Proof>>,
     /// The address of each node in its last handshake with a proof.
     addresses: Mutex<BTreeMap<NodeId, SocketAddr>>,
 }
@@ -45,6 +56,8 @@ pub struct Guard {
 pub(super) enum Trust {
     /// Nothing. It may be any process.
     Unproven,
+    /// It has the directory of a member or a stored password, but perhaps not the secret.
+    Admitted,
     /// It knows the secret.
     Proven,
     /// It knows the secret, and demands proofs itself.
@@ -65,10 +78,22 @@ impl Guard {
         Self {
             demands: AtomicBool::new(demands && secrets.is_some()),
             secrets,
-            without_secret: Key::from_bytes(&settings.hash_secret().to_le_bytes()),
+            directory_key: Key::from_bytes(&settings.hash_secret().to_le_bytes()),
+            login: Login::new(settings.own.password.as_deref()),
+            has_cluster_secret: settings.own.cluster_secret.is_some(),
+            gate: None,
             signers: Mutex::default(),
             addresses: Mutex::default(),
         }
+    }
+
+    /// The same guard for a node with a data directory.
+    pub(super) fn with_gate(self, gate: Gate) -> Self {
+        Self { gate: Some(gate), ..self }
+    }
+
+    pub(super) fn gate(&self) -> Option<&Gate> {
+        self.gate.as_ref()
     }
 
     pub(super) fn has_secret(&self) -> bool {
@@ -83,61 +108,21 @@ impl Guard {
         self.demands.load(Ordering::Acquire)
     }
 
+    /// Whether no password can stand in for the secret.
+    fn demands_cluster_secret(&self) -> bool {
+        self.has_cluster_secret && self.demands()
+    }
+
     pub(super) fn demand(&self) {
         assert!(self.has_secret(), "a node demands only what it can prove");
         self.demands.store(true, Ordering::Release);
-    }
-
-    /// Connects to a node, which is `to` if that is known, and exchanges `Hello` messages.
-    pub(super) async fn dial(
-        &self,
-        tls: &Tls,
-        (address, to): (SocketAddr, Option<NodeId>),
-        mut ours: Hello,
-        limit: Duration,
-    ) -> Result<(Stream, Greeting), HelloError> {
-        versions::mark(&mut ours);
-        let connect = async || {
-            let stream = reach(address).await?;
-            stream.set_nodelay(true)?;
-            tls.connect_to_node(stream, address).await
-        };
-        let exchanged = timeout(limit, async {
-            let ours = Sealed { to, demands: self.demands(), hello: ours };
-            let mut hang_up = None;
-            if let Some(secrets) = &self.secrets {
-                for &choice in secrets.choices() {
-                    let mut stream = connect().await?;
-                    match proof::ask(&mut stream, secrets.key(choice), &ours).await {
-                        Ok(theirs) => return Ok((stream, self.proven(theirs, choice))),
-                        Err(HelloError::Unproven) => (),
-                        Err(error) if self.demands() || !has_hung_up(&error) => return Err(error),
-                        Err(error) => {
-                            hang_up = Some(error);
-                            break;
-                        }
-                    }
-                }
-            }
-            if self.demands() {
-                return Err(HelloError::Unproven);
-            }
-            let mut stream = connect().await?;
-            ours.hello.send(&mut stream).await?;
-            match (Hello::receive(&mut stream).await, hang_up) {
-                // That node knows proofs, so something else has dropped the one with the secret.
-                (Err(HelloError::Unproven), Some(error)) => Err(error),
-                (theirs, _) => Ok((stream, self.unproven(theirs?))),
-            }
-        });
-        let exchanged = exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
-        exchanged.inspect_err(|error| versions::log_error(address.ip(), error))
     }
 
     /// Receives the `Hello` of a dialer, and sends the one that `answer` makes, if any. `node` is
     /// this one.
     pub(super) async fn accept(
         &self,
+        tls: &Tls,
         stream: &mut Stream,
         node: NodeId,
         answer: impl FnOnce(&Greeting) -> Option<Hello>,
@@ -145,7 +130,7 @@ impl Guard {
         let host = stream.peer_addr()?.ip();
         let mut head = [0; HEAD_BYTES];
         stream.read_exact(&mut head).await?;
-        let accepted = self.accept_after((host, head), stream, node, answer).await;
+        let accepted = self.accept_after(tls, (host, head), stream, node, answer).await;
         if let Err(error) = &accepted {
             versions::log_error(host, error);
         }
@@ -158,14 +143,21 @@ impl Guard {
     /// The same, once the first bytes of a host have been read.
     async fn accept_after(
         &self,
+        tls: &Tls,
         (host, head): (IpAddr, [u8; HEAD_BYTES]),
         stream: &mut Stream,
         node: NodeId,
         answer: impl FnOnce(&Greeting) -> Option<Hello>,
     ) -> Result<Greeting, HelloError> {
+        let certificate = tls.shown_by(stream);
+        let judge = |hello: &Hello, proof, digest: Option<&str>| {
+            let caller = Caller { hello, proof, digest, certificate };
+            self.gate.as_ref().map_or(Verdict::Admit, |gate| gate.judge(caller))
+        };
         if !proof::begins(head) {
             let theirs = Hello::receive_after(head, stream).await?;
-            if self.demands() {
+            let verdict = if self.demands() { Verdict::Refuse } else { judge(&theirs, None, None) };
+            if verdict == Verdict::Refuse {
                 versions::log_if_too_old(host, &theirs);
                 return Err(proof::refuse(stream).await);
             }
@@ -174,27 +166,77 @@ impl Guard {
             if ours.names_level() {
                 versions::log_if_too_old(host, &theirs.hello);
             }
-            ours.send(stream).await?;
+            veiled(ours, verdict == Verdict::Hold).send(stream).await?;
             return Ok(theirs);
         }
-        let (sealed, proven) = proof::hear(stream, head, self.secrets.as_ref()).await?;
+        let gate = self.gate.as_ref().filter(|_| !self.demands_cluster_secret());
+        let logins = gate.map(Gate::needs).unwrap_or_default();
+        let heard = proof::hear(stream, head, || login::salts(&logins)).await?;
+        let heard = heard.ok_or_else(|| io::Error::other("it has only asked for salts"))?;
+        let opened = {
+            let of_members = self.accepted().map(|(proof, key)| (proof, key.clone()));
+            let of_logins = login::keys(&logins).into_iter().map(|key| (Proof::Login, key));
+            let mut keys = of_members.chain(of_logins);
+            keys.find_map(|(proof, key)| Some((heard.open(&key)?, proof, key)))
+        };
+        let Some((sealed, proof, key)) = opened else { return Err(proof::refuse(stream).await) };
+        let sealed = sealed?;
         if sealed.to.is_some_and(|to| to != node) {
             return Err(HelloError::Foreign);
         }
-        let theirs = self.proven(sealed, proven.choice);
+        let verdict = judge(&sealed.hello, Some(proof), sealed.digest.as_deref());
+        if verdict == Verdict::Refuse {
+            return Err(proof::refuse(stream).await);
+        }
+        let theirs = self.proven(sealed, proof);
         if let Some(hello) = answer(&theirs) {
-            proven.answer(stream, &Sealed { to: None, demands: self.demands(), hello }).await?;
+            let hello = veiled(hello, verdict == Verdict::Hold);
+            let ours = Sealed { to: None, demands: self.demands(), digest: None, hello };
+            heard.answer(stream, &key, &ours).await?;
         }
         Ok(theirs)
     }
 
-    fn proven(&self, theirs: Sealed, choice: Choice) -> Greeting {
+    /// The proofs of members that this node accepts, with their keys.
+    fn accepted(&self) -> impl Iterator<Item = (Proof, &Key)> {
+        let directory = self.accepts_directory().then_some(Proof::Directory);
+        let all = directory.into_iter().chain(self.settings());
+        all.filter_map(|proof| Some((proof, self.key(proof)?)))
+    }
+
+    /// The proofs of the secrets in the settings, that of this node's own one first.
+    fn settings(&self) -> impl Iterator<Item = Proof> + use<> {
+        let choices: &[Choice] = self.secrets.as_ref().map_or(&[], Secrets::choices);
+        choices.iter().copied().map(Proof::Setting)
+    }
+
+    fn key(&self, proof: Proof) -> Option<&Key> {
+        match proof {
+            Proof::Setting(choice) => Some(self.secrets.as_ref()?.key(choice)),
+            Proof::Directory => Some(&self.directory_key),
+            Proof::Login => None,
+        }
+    }
+
+    fn accepts_directory(&self) -> bool {
+        self.gate.as_ref().is_some_and(|gate| gate.accepts_directory(self.demands()))
+    }
+
+    fn hides(&self) -> bool {
+        self.gate.as_ref().is_some_and(Gate::hides)
+    }
+
+    fn proven(&self, theirs: Sealed, proof: Proof) -> Greeting {
         let Hello { node, address, .. } = theirs.hello;
-        self.note_signer(address, Some(choice));
+        self.note_signer(address, Some(proof).filter(|proof| *proof != Proof::Login));
         if node.is_possible() {
             lock(&self.addresses).insert(node, address);
         }
-        let trust = if theirs.demands { Trust::Demanding } else { Trust::Proven };
+        let trust = match proof {
+            Proof::Setting(_) if theirs.demands => Trust::Demanding,
+            Proof::Setting(_) => Trust::Proven,
+            Proof::Directory | Proof::Login => Trust::Admitted,
+        };
         Greeting { hello: theirs.hello, trust }
     }
 
@@ -205,74 +247,100 @@ impl Guard {
 
     /// Logs that a connection or a datagram had no valid proof.
     pub(super) fn log_refusal(&self, from: SocketAddr) {
-        if self.demands() {
-            let others = tracing::field::Empty;
+        let others = tracing::field::Empty;
+        if self.gate.as_ref().is_some_and(Gate::is_closed) {
+            // A node tries several proofs, and a later one may succeed.
+            tracing::debug!(%from, "refused a node without the login of an administrator");
+        } else if self.demands() {
             tracing::warn!(%from, others, "refused a node without the secret of the cluster");
         }
     }
 
     /// The bytes to send for a datagram of gossip.
     pub fn sign_datagram(&self, to: SocketAddr, datagram: &[u8]) -> Vec<u8> {
-        let known = lock(&self.signers).get(&to).copied();
-        self.sign_with(known.or(self.demands().then_some(Choice::Own)), datagram)
+        self.sign_with(self.signer(to).or(self.demands().then_some(OWN)), datagram)
     }
 
-    /// A second copy of a datagram, if it is not known which of two secrets its receiver has.
-    pub(super) fn sign_second_copy(&self, to: SocketAddr, datagram: &[u8]) -> Option<Vec<u8>> {
-        let second =
-            *self.secrets.as_ref()?.choices().iter().find(|it| **it == Choice::Accepted)?;
-        let is_unknown = self.demands() && !lock(&self.signers).contains_key(&to);
-        is_unknown.then(|| self.sign_with(Some(second), datagram))
+    /// Further copies of a datagram, if it is not known which proof its receiver accepts.
+    pub(super) fn sign_copies(&self, to: SocketAddr, datagram: &[u8]) -> Vec<Vec<u8>> {
+        if !self.demands() || self.signer(to).is_some() {
+            return Vec::new();
+        }
+        let is_other = |it: &Proof| matches!(it, Proof::Setting(Choice::Accepted));
+        let directory = self.accepts_directory().then_some(Proof::Directory);
+        let others = self.settings().filter(is_other).chain(directory);
+        others.map(|proof| self.sign_with(Some(proof), datagram)).collect()
     }
 
-    fn sign_with(&self, choice: Option<Choice>, datagram: &[u8]) -> Vec<u8> {
-        let key = self.secrets.as_ref().zip(choice).map(|(secrets, choice)| secrets.key(choice));
+    fn sign_with(&self, proof: Option<Proof>, datagram: &[u8]) -> Vec<u8> {
+        let key = proof.and_then(|proof| self.key(proof));
         let signature = key.map(|key| key.sign(Purpose::Gossip, datagram));
         [datagram, signature.as_ref().map_or(&[], AsRef::as_ref)].concat()
     }
 
     /// The datagram of gossip in received bytes. `None` if it lacks a signature that it needs.
     pub fn check_datagram<'b>(&self, from: SocketAddr, bytes: &'b [u8]) -> Option<&'b [u8]> {
-        let Some(secrets) = &self.secrets else { return Some(bytes) };
         let signed =
             bytes.split_last_chunk::<SIGNATURE_BYTES>().and_then(|(datagram, signature)| {
-                let fits =
-                    |it: &Choice| secrets.key(*it).has_signed(Purpose::Gossip, datagram, signature);
-                Some((datagram, secrets.choices().iter().copied().find(fits)?))
+                let mut keys = self.accepted();
+                let fit =
+                    keys.find(|(_, key)| key.has_signed(Purpose::Gossip, datagram, signature));
+                Some((datagram, fit?.0))
             });
         if signed.is_none() && self.demands() {
             self.log_refusal(from);
             return None;
         }
-        self.note_signer(from, signed.map(|(_, choice)| choice));
+        self.note_signer(from, signed.map(|(_, proof)| proof));
         Some(signed.map_or(bytes, |(datagram, _)| datagram))
     }
 
-    fn note_signer(&self, address: SocketAddr, choice: Option<Choice>) {
+    /// The last proof of the node at an address, if it still counts.
+    fn signer(&self, address: SocketAddr) -> Option<Proof> {
+        let known = lock(&self.signers).get(&address).copied();
+        known.filter(|proof| *proof != Proof::Directory || self.accepts_directory())
+    }
+
+    fn note_signer(&self, address: SocketAddr, proof: Option<Proof>) {
         let mut signers = lock(&self.signers);
         signers.remove(&address);
-        if let Some(choice) = choice.filter(|_| signers.len() < MOST_NODES as usize) {
-            signers.insert(address, choice);
+        if let Some(proof) = proof.filter(|_| signers.len() < MOST_NODES as usize) {
+            signers.insert(address, proof);
         }
     }
 
     /// The signature that lets its bearer read one path of one node without a login.
     pub fn sign_report(&self, node: NodeId, path: &str) -> Vec<u8> {
         let address = lock(&self.addresses).get(&node).copied();
-        let known = address.and_then(|address| lock(&self.signers).get(&address).copied());
-        let choice = known.unwrap_or(Choice::Own);
-        let key = self.secrets.as_ref().map_or(&self.without_secret, |it| it.key(choice));
+        let known = address.and_then(|address| self.signer(address));
+        let proof = if self.hides() { Proof::Directory } else { known.unwrap_or(OWN) };
+        let key = self.key(proof).unwrap_or(&self.directory_key);
         key.sign(Purpose::Report, &report(node, path)).as_ref().to_vec()
     }
 
     /// Whether a member has made this signature by [`Guard::sign_report`].
     pub fn allows_report(&self, node: NodeId, path: &str, signature: &[u8]) -> bool {
         let fits = |key: &Key| key.has_signed(Purpose::Report, &report(node, path), signature);
-        match &self.secrets {
-            Some(secrets) => secrets.accepted().any(fits),
-            None => fits(&self.without_secret),
+        if self.secrets.is_none() || self.hides() {
+            return fits(&self.directory_key);
         }
+        self.accepted().any(|(_, key)| fits(key))
     }
+}
+
+/// A `Hello` whose hash secret is veiled, if it `hides` that.
+fn veiled(hello: Hello, hides: bool) -> Hello {
+    Hello { hash_secret: hello.hash_secret.map(|it| if hides { veil(it) } else { it }), ..hello }
+}
+
+/// The error of a new node without a cluster secret, which the member at an address has refused.
+pub(super) fn wrong_password(at: SocketAddr) -> NodeError {
+    let problem = format!(
+        "use that of the node at {at}, as an administrator needs it there now, or its \
+         cluster-secret if it has one. With tls-clients, this node also needs the certificate of a \
+         node: see tls-node-names"
+    );
+    NodeError::setting("password", problem)
 }
 
 fn report(node: NodeId, path: &str) -> Vec<u8> {
@@ -287,6 +355,8 @@ pub(super) fn has_hung_up(error: &HelloError) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::link::hello::tests::hello;
     use crate::settings::Flags;
@@ -312,7 +382,7 @@ mod tests {
                 loop {
                     let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
                     accepted =
-                        acceptor.accept(&mut stream, NodeId(2), |_| Some(hello())).await.ok();
+                        acceptor.accept(&tls, &mut stream, NodeId(2), |_| Some(hello())).await.ok();
                 }
             };
             let dialed = tokio::select! {
@@ -359,7 +429,9 @@ mod tests {
             drop(listener.accept().await.unwrap());
             loop {
                 let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
-                assert!(acceptor.accept(&mut stream, NodeId(2), |_| Some(hello())).await.is_err());
+                assert!(
+                    acceptor.accept(&tls, &mut stream, NodeId(2), |_| Some(hello())).await.is_err()
+                );
             }
         };
         let dialed = tokio::select! {
@@ -375,10 +447,10 @@ mod tests {
         let new = guard("new", Some("old"), true);
         let mut signed = old.sign_datagram(AT, b"ping");
         assert_eq!(old.check_datagram(AT, &new.sign_datagram(AT, b"ping")), None);
-        assert_eq!(new.sign_second_copy(AT, b"ping").as_ref(), Some(&signed));
+        assert_eq!(new.sign_copies(AT, b"ping"), [signed.clone()]);
         assert_eq!(new.check_datagram(AT, &signed), Some(&b"ping"[..]));
         assert_eq!(new.sign_datagram(AT, b"ping"), signed, "it replies with the same secret");
-        assert_eq!(new.sign_second_copy(AT, b"ping"), None);
+        assert!(new.sign_copies(AT, b"ping").is_empty());
         assert_eq!(old.check_datagram(AT, b"ping"), None);
         signed[0] ^= 1;
         assert_eq!(old.check_datagram(AT, &signed), None);

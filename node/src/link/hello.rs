@@ -233,7 +233,7 @@ fn take_level(reader: &mut Reader<'_>) -> Result<Level, HelloError> {
     }
 }
 
-pub(super) fn take_bool(reader: &mut Reader<'_>) -> Result<bool, Malformed> {
+fn take_bool(reader: &mut Reader<'_>) -> Result<bool, Malformed> {
     [false, true].get(usize::from(reader.u8()?)).copied().ok_or(Malformed)
 }
 

@@ -22,8 +22,9 @@ use tokio::time::{sleep, timeout};
 
 use super::admit::{self, NO_NUMBER};
 use super::discovery::lock;
+use super::gate::is_veiled;
 use super::greeting::{config_of, greeting_of, time_since};
-use super::guard::Greeting;
+use super::guard::{Greeting, wrong_password};
 use super::inquiry::{self, Asked, Asker};
 use super::{Admission, Guard, Hello, HelloError, membership};
 use crate::error::NodeError;
@@ -110,6 +111,11 @@ impl Newcomer {
         loop {
             let Round { decision, objection } = self.ask_and_decide(&mut greetings).await;
             match decision {
+                Decision::Found { follows: Some(at) } | Decision::Join(at)
+                    if is_veiled(greetings[&at].hello.hash_secret) =>
+                {
+                    tracing::debug!(%at, "a member has yet to hear of the users from a leader");
+                }
                 Decision::Found { follows } => {
                     return Ok((self.found(follows.map(|at| &greetings[&at]))?, None));
                 }
@@ -182,7 +188,7 @@ impl Newcomer {
             inquiry::mark(&mut ours);
             inquiry::is_inquiry(&theirs.hello).then_some(ours)
         };
-        let theirs = guard.accept(&mut stream, node, answer).await?.hello;
+        let theirs = guard.accept(&self.tls, &mut stream, node, answer).await?.hello;
         if !inquiry::is_inquiry(&theirs) {
             let now = time_since(self.begun);
             if theirs.node.is_possible() {
@@ -306,8 +312,7 @@ impl Newcomer {
         if self.settings.own.cluster_secret.is_some() {
             return NodeError::setting("cluster-secret", format!("use that of the node at {at}"));
         }
-        let problem = format!("use that of the node at {at}, or its cluster-secret if it has one");
-        NodeError::setting("password", problem)
+        wrong_password(at)
     }
 
     fn error_of(&self, refusal: &Refusal) -> NodeError {

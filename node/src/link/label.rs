@@ -78,8 +78,8 @@ impl Links {
     /// The packets to send for a datagram of gossip: labelled and signed.
     pub(crate) fn wrap_gossip(&self, to: SocketAddr, datagram: &[u8]) -> Vec<Vec<u8>> {
         let labelled = self.labels.put(&self.status.ring(), datagram);
-        let second = self.guard.sign_second_copy(to, &labelled);
-        [self.guard.sign_datagram(to, &labelled)].into_iter().chain(second).collect()
+        let copies = self.guard.sign_copies(to, &labelled);
+        [self.guard.sign_datagram(to, &labelled)].into_iter().chain(copies).collect()
     }
 
     /// The datagram of gossip in a packet, if a member has sent it.
@@ -110,7 +110,11 @@ impl Links {
     }
 
     async fn identify_sender(self: Arc<Self>, from: SocketAddr) {
-        let is_member = self.probe(from).await.is_ok_and(|theirs| !self.is_stranger(&theirs));
+        // A handshake would give the hash secret to whoever has sent the datagram.
+        let is_known = self.addresses.borrow().values().any(|address| *address == from);
+        let may_probe = is_known || !self.gate().may_be_closed();
+        let is_member =
+            may_probe && self.probe(from).await.is_ok_and(|theirs| !self.is_stranger(&theirs));
         if !is_member {
             let others = tracing::field::Empty;
             tracing::warn!(%from, others, "dropped gossip that is not labelled as this cluster's");

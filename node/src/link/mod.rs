@@ -8,12 +8,14 @@ mod dial;
 mod discovery;
 mod fingerprints;
 mod former;
+mod gate;
 mod greeting;
 mod guard;
 mod hello;
 mod inquiry;
 mod join;
 mod label;
+mod login;
 mod lookup;
 mod membership;
 mod order;
@@ -40,6 +42,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use discovery::lock;
+use gate::Gate;
 use guard::{Greeting, Trust};
 
 pub(crate) use fingerprints::Fingerprints;
@@ -120,7 +123,8 @@ impl Links {
         tls: Arc<Tls>,
         status: Arc<NodeStatus>,
     ) -> Arc<Self> {
-        let guard = Guard::new(settings, settings.membership.demands_proofs);
+        let guard = Guard::new(settings, settings.membership.demands_proofs)
+            .with_gate(Gate::new(settings, status.clone()));
         Arc::new(Self {
             node: settings.node,
             instance: found.instance,
@@ -157,6 +161,11 @@ impl Links {
         &self.guard
     }
 
+    /// Decides which new nodes may join.
+    pub(crate) fn gate(&self) -> &Gate {
+        self.guard.gate().expect("a node with links has a directory")
+    }
+
     /// Starts connecting to other nodes, and accepting connections for the engines. To be called
     /// once the engines have recovered.
     pub fn serve(self: &Arc<Self>) {
@@ -169,6 +178,7 @@ impl Links {
     /// Answers other nodes, and accepts connections of those with higher numbers.
     pub async fn accept(self: Arc<Self>, mut listener: Listener) {
         net::spawn(self.clone().ask_for_vetting());
+        net::spawn(self.clone().call_back());
         loop {
             match poll_fn(|context| listener.poll_accept(context)).await {
                 Ok(stream) if !net::may_keep(Claimant::Node, &stream) => (),
@@ -233,7 +243,7 @@ impl Links {
 
     async fn answer_handshake(&self, mut stream: Stream, at_door: bool) -> Result<(), HelloError> {
         let answer = |theirs: &Greeting| Some(self.answer_to(theirs));
-        let exchange = self.guard.accept(&mut stream, self.node, answer);
+        let exchange = self.guard.accept(&self.tls, &mut stream, self.node, answer);
         let exchanged = timeout(self.connect_timeout, exchange).await;
         let greeting = exchanged.map_err(|_| timed_out())??;
         let theirs = &greeting.hello;
@@ -243,7 +253,7 @@ impl Links {
         }
         let fits = theirs.node.is_possible() && self.check_peer(&greeting);
         let Some(engine) = theirs.engine else { return Ok(()) };
-        let expected = theirs.node != self.node && !at_door && self.admits(&greeting);
+        let expected = theirs.node != self.node && !at_door;
         if !fits || !expected || engine.0 >= self.shared.engines {
             return Err(HelloError::Foreign);
         }
@@ -318,7 +328,7 @@ impl Links {
         let mut unproven = lock(&self.switch.unproven);
         match theirs.trust {
             Trust::Unproven if self.guard.demands() => return Err(HelloError::Unproven),
-            Trust::Unproven => unproven.insert((node, engine)),
+            Trust::Unproven | Trust::Admitted => unproven.insert((node, engine)),
             Trust::Proven | Trust::Demanding => unproven.remove(&(node, engine)),
         };
         let (held, lost) = oneshot::channel();

@@ -22,12 +22,17 @@ use driftless_core::NodeId;
 use driftless_core::bytes::{Reader, put_u8, put_u16, put_u32};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::hello::{HEAD_BYTES, PROVING, body_length, take_bool};
-use super::secret::{Choice, Key, Purpose, Secrets};
-use super::{Hello, HelloError};
+use super::hello::{HEAD_BYTES, PROVING, body_length};
+use super::secret::{Key, Purpose};
+use super::{Hello, HelloError, login};
 use crate::net::{MAGIC, Stream};
 
 const CHALLENGE_BYTES: usize = 32;
+/// Bytes of [`Sealed::digest`].
+const DIGEST_BYTES: usize = 64;
+/// The flags of a seal.
+const DEMANDS: u8 = 1;
+const HAS_DIGEST: u8 = 2;
 
 /// The content of a seal.
 #[derive(Debug)]
@@ -36,16 +41,16 @@ pub(super) struct Sealed {
     pub(super) to: Option<NodeId>,
     /// Whether the sender refuses nodes without a proof.
     pub(super) demands: bool,
+    /// With the key of a stored password: the input of its hash. See [`login`].
+    pub(super) digest: Option<String>,
     pub(super) hello: Hello,
 }
 
-/// The permission to answer a dialer that has proven a secret.
+/// The seal of a dialer, which the acceptor has yet to open.
 #[derive(Debug)]
-pub(super) struct Proven {
-    /// The secret that the dialer has used.
-    pub(super) choice: Choice,
-    key: Key,
+pub(super) struct Heard {
     challenges: Vec<u8>,
+    sealed: Vec<u8>,
 }
 
 /// Whether the first bytes of a connection begin this handshake.
@@ -67,27 +72,28 @@ pub(super) async fn ask(
     Sealed::decode(&answer.ok_or(HelloError::Unproven)?)
 }
 
-/// The side of the acceptor, up to its answer. `head` has been read already.
+/// Asks for the salts of the stored passwords.
+pub(super) async fn ask_for_salts(stream: &mut Stream) -> Result<Vec<u8>, HelloError> {
+    send(stream, login::QUESTION).await?;
+    receive(stream).await
+}
+
+/// The side of the acceptor, up to its answer. `head` has been read already. `None` if the dialer
+/// has only asked for the `salts`.
 pub(super) async fn hear(
     stream: &mut Stream,
     head: [u8; HEAD_BYTES],
-    secrets: Option<&Secrets>,
-) -> Result<(Sealed, Proven), HelloError> {
+    salts: impl FnOnce() -> Vec<u8>,
+) -> Result<Option<Heard>, HelloError> {
     let theirs = receive_body(stream, head).await?;
+    if theirs == login::QUESTION {
+        send(stream, &salts()).await?;
+        return Ok(None);
+    }
     let own = challenge()?;
     let challenges = join(&theirs, &own)?;
-    let Some(secrets) = secrets else { return Err(refuse(stream).await) };
     send(stream, &own).await?;
-    let sealed = receive(stream).await?;
-    let open =
-        |it: &Choice| Some((secrets.key(*it).open(Purpose::Question, &challenges, &sealed)?, *it));
-    let Some((question, choice)) = secrets.choices().iter().find_map(open) else {
-        return Err(refuse(stream).await);
-    };
-    Ok((
-        Sealed::decode(&question)?,
-        Proven { choice, key: secrets.key(choice).clone(), challenges },
-    ))
+    Ok(Some(Heard { challenges, sealed: receive(stream).await? }))
 }
 
 /// Tells the other side that the two share no secret. Returns the same error for this side.
@@ -97,10 +103,20 @@ pub(super) async fn refuse(stream: &mut Stream) -> HelloError {
     HelloError::Unproven
 }
 
-impl Proven {
-    /// Proves the secret that the dialer has used.
-    pub(super) async fn answer(self, stream: &mut Stream, ours: &Sealed) -> io::Result<()> {
-        send(stream, &self.key.seal(Purpose::Answer, &self.challenges, ours.encode())).await
+impl Heard {
+    /// The content of the seal, if the dialer has used this key.
+    pub(super) fn open(&self, key: &Key) -> Option<Result<Sealed, HelloError>> {
+        Some(Sealed::decode(&key.open(Purpose::Question, &self.challenges, &self.sealed)?))
+    }
+
+    /// Proves the key that the dialer has used.
+    pub(super) async fn answer(
+        self,
+        stream: &mut Stream,
+        key: &Key,
+        ours: &Sealed,
+    ) -> io::Result<()> {
+        send(stream, &key.seal(Purpose::Answer, &self.challenges, ours.encode())).await
     }
 }
 
@@ -108,17 +124,23 @@ impl Sealed {
     fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let mut hello = Vec::new();
+        let flag = |flag, is_set| if is_set { flag } else { 0 };
         put_u32(&mut bytes, self.to.map_or(0, |node| node.0));
-        put_u8(&mut bytes, u8::from(self.demands));
+        put_u8(&mut bytes, flag(DEMANDS, self.demands) | flag(HAS_DIGEST, self.digest.is_some()));
+        bytes.extend(self.digest.iter().flat_map(|digest| digest.bytes()));
         self.hello.put(&mut hello);
         [bytes, hello].concat()
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, HelloError> {
-        let (head, hello) = bytes.split_first_chunk::<5>().ok_or(HelloError::Foreign)?;
+        let (head, rest) = bytes.split_first_chunk::<5>().ok_or(HelloError::Foreign)?;
         let mut reader = Reader::new(head);
         let to = Some(NodeId(reader.u32()?)).filter(|node| node.0 > 0);
-        Ok(Self { to, demands: take_bool(&mut reader)?, hello: Hello::take(hello)? })
+        let flags = reader.u8()?;
+        let length = if flags & HAS_DIGEST == 0 { 0 } else { DIGEST_BYTES };
+        let (digest, hello) = rest.split_at_checked(length).ok_or(HelloError::Foreign)?;
+        let digest = (length > 0).then(|| String::from_utf8_lossy(digest).into_owned());
+        Ok(Self { to, demands: flags & DEMANDS != 0, digest, hello: Hello::take(hello)? })
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) enum Purpose {
     Label = 5,
     /// The fingerprint of a secret setting.
     Fingerprint = 6,
+    /// The veiled form of the hash secret.
+    Veil = 7,
 }
 
 /// One of the [`Secrets`].
@@ -89,11 +91,6 @@ impl Secrets {
         } else {
             &[Choice::Own, Choice::OwnTwin]
         }
-    }
-
-    /// All keys that another node may use.
-    pub(super) fn accepted(&self) -> impl Iterator<Item = &Key> {
-        self.choices().iter().map(|choice| self.key(*choice))
     }
 }
 

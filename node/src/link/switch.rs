@@ -37,7 +37,7 @@ pub(super) struct Switch {
 impl Switch {
     /// Notes a handshake with a node of this cluster.
     pub(super) fn note(&self, theirs: &Greeting) {
-        if theirs.trust == Trust::Unproven {
+        if matches!(theirs.trust, Trust::Unproven | Trust::Admitted) {
             lock(&self.proven).remove(&theirs.hello.node);
         } else {
             lock(&self.proven).insert(theirs.hello.node);
@@ -65,6 +65,7 @@ impl Links {
             match self.first_unproven(ring.nodes().collect()).await {
                 None if has_level && ring.epoch().0 > 0 => return,
                 None => self.engines[0].push(Note::Raise(Level::SECRETS)),
+                Some(_) if self.gate().is_closed() => (),
                 Some(NodeId(node)) if looks == LOOKS_UNTIL_NOTICE => tracing::warn!(
                     node,
                     "any process can still join, because a member does not prove the secret of the \

@@ -12,14 +12,15 @@ use driftless_core::start::{
     Action, Answer, Claim, Difference, Facts, Notice, Question, Refusal, Statement, Vetting,
 };
 use driftless_core::{EngineId, NodeId, Span};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::discovery::lock;
+use super::gate::{is_veiled, veil};
 use super::greeting::{config_of, facts_of, greeting_of, time_since};
-use super::guard::Greeting;
+use super::guard::{Greeting, wrong_password};
 use super::inquiry::{Asker, Request};
-use super::{Hello, Links};
+use super::{Hello, HelloError, Links};
 use crate::disk::Found;
 use crate::error::NodeError;
 use crate::inbox::Note;
@@ -45,6 +46,8 @@ pub(super) struct Driver {
     questions: Mutex<Vec<Question>>,
     /// Tells that task of new questions, or of another deadline.
     changed: Notify,
+    /// The last node to follow that has veiled its hash secret.
+    veiled: watch::Sender<Option<SocketAddr>>,
     /// The nodes of other clusters that the log names.
     strangers: Mutex<BTreeSet<SocketAddr>>,
 }
@@ -65,6 +68,7 @@ impl Driver {
             peers: settings.own.peers.clone(),
             questions: Mutex::default(),
             changed: Notify::new(),
+            veiled: watch::Sender::default(),
             strangers: Mutex::default(),
         }
     }
@@ -104,6 +108,19 @@ impl Links {
                 () = self.vetting.changed.notified() => (),
                 () = due => (),
             }
+        }
+    }
+
+    /// Dials a node that this one has to follow, to get its hash secret by a login.
+    pub(super) async fn call_back(self: Arc<Self>) {
+        let mut callers = self.vetting.veiled.subscribe();
+        callers.mark_changed();
+        while callers.changed().await.is_ok() {
+            let Some(at) = *callers.borrow_and_update() else { continue };
+            if matches!(self.probe(at).await, Err(HelloError::Unproven)) {
+                _ = self.fatal.try_send(wrong_password(at));
+            }
+            sleep(self.reconnect).await;
         }
     }
 
@@ -182,7 +199,9 @@ impl Links {
 
     /// See [`Vetting::members_with`].
     pub(crate) fn members_with(&self, hash_secret: Option<u64>) -> BTreeMap<NodeId, SocketAddr> {
-        self.vet(|it| it.members_with(hash_secret))
+        let mut members = self.vet(|it| it.members_with(hash_secret.map(veil)));
+        members.extend(self.vet(|it| it.members_with(hash_secret)));
+        members
     }
 
     /// Whether the engines have a founded ring, or keys.
@@ -239,6 +258,9 @@ impl Links {
                 }
             }
             Action::Report(notice) => self.report(notice),
+            Action::End(Refusal::Follows { at, secret }) if is_veiled(secret) => {
+                self.vetting.veiled.send_replace(Some(at));
+            }
             // One is enough: if the channel is full, it holds one already.
             Action::End(refusal) => _ = self.fatal.try_send(self.error_of(refusal)),
             _ => unreachable!("the core has the version of the node"),

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{Accepted, Acceptor};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -132,6 +132,12 @@ impl Stream {
     /// The local address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket().local_addr().map(canonical)
+    }
+
+    /// The certificate that the other side has shown.
+    pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
+        let Self::Tls(tls) = self else { return None };
+        tls.session.peer_certificates()?.first()
     }
 
     /// Both as text, which is empty if the connection is broken.

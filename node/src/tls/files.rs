@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -15,7 +16,7 @@ use rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier}
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 
-use super::trust::{ListedVerifier, NodeVerifier, PeerVerifier, is_of_version_1};
+use super::trust::{AnyVerifier, ListedVerifier, NodeVerifier, PeerVerifier, is_of_version_1};
 use super::{GRPC, HTTP, NODE, Pem, TOOL_PROTOCOL};
 use crate::clock;
 use crate::error::NodeError;
@@ -36,6 +37,10 @@ pub(super) struct Configs {
     pub(super) nodes: Option<Arc<ServerConfig>>,
     /// For connections to other nodes.
     pub(super) to_nodes: Option<Arc<ClientConfig>>,
+    /// For handshakes that show the certificate of this node, although links have no TLS.
+    pub(super) to_gates: Option<Arc<ClientConfig>>,
+    /// The certificate of this node.
+    pub(super) own: Option<CertificateDer<'static>>,
     /// For connections to the HTTP doors of other nodes.
     pub(super) to_http: Option<Arc<ClientConfig>>,
     /// See [`super::Tls::expiries`].
@@ -83,7 +88,8 @@ pub(super) fn load(
     let chain = own.cert.clone();
     let own = Arc::new(SingleCertAndKey::from(own));
     let builder = Builder { provider, own, signers };
-    let mut configs = Configs { expiries, authorities, ..Configs::default() };
+    let mut configs =
+        Configs { expiries, authorities, own: Some(chain[0].clone()), ..Configs::default() };
     if let Some(roots) = roots.as_ref().filter(|_| settings.nodes || settings.clients) {
         let verdict =
             builder.shown(files, roots)?.verify_client_cert(&chain[0], &chain[1..], now());
@@ -103,10 +109,18 @@ pub(super) fn load(
         configs.tools = server(&[TOOL_PROTOCOL]);
     }
     configs.to_http = node.clone().map(|node| Arc::new(builder.client(node, HTTP)));
-    if let Some((roots, node)) = roots.as_ref().zip(node).filter(|_| settings.nodes) {
-        let verifier = PeerVerifier::new(builder.shown(files, roots)?, node.clone());
+    let verifies_nodes = settings.nodes || settings.clients;
+    if let Some((roots, node)) = roots.as_ref().zip(node).filter(|_| verifies_nodes) {
+        // Without TLS between nodes, `tls-ca` may be the authority of the clients alone.
+        let own = configs.own.clone().filter(|_| !settings.nodes);
+        let verifier = PeerVerifier::new(builder.shown(files, roots)?, node.clone(), own);
         configs.nodes = Some(Arc::new(builder.server(Some(Arc::new(verifier)), &[NODE])));
-        configs.to_nodes = Some(Arc::new(builder.client(node, NODE)));
+        if settings.nodes {
+            configs.to_nodes = Some(Arc::new(builder.client(node, NODE)));
+        } else {
+            // The dialer has sent the same without TLS before.
+            configs.to_gates = Some(Arc::new(builder.client(AnyVerifier, NODE)));
+        }
     }
     Ok(configs)
 }
@@ -306,7 +320,7 @@ impl Builder {
         config
     }
 
-    fn client(&self, verifier: NodeVerifier, name: &[u8]) -> ClientConfig {
+    fn client(&self, verifier: impl ServerCertVerifier + 'static, name: &[u8]) -> ClientConfig {
         let mut config = ClientConfig::builder_with_provider(self.provider.clone())
             .with_safe_default_protocol_versions()
             .expect(VERSIONS)

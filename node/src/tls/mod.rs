@@ -11,13 +11,13 @@ mod trust;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use rustls::ServerConfig;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::Notify;
@@ -85,11 +85,22 @@ pub enum Incoming {
     Client(Stream),
 }
 
+/// The certificate of a caller at the port for nodes, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Shown {
+    Nothing,
+    /// It is valid for clients and servers, but may be that of an application.
+    Trusted,
+    OfNode,
+}
+
 /// The TLS settings of a node and its current certificates.
 #[derive(Debug)]
 pub struct Tls {
     settings: TlsSettings,
     node_names: Vec<ServerName<'static>>,
+    /// The hosts of the peers on other machines.
+    peer_names: Vec<ServerName<'static>>,
     configs: Mutex<Configs>,
     /// The state of the files at the start.
     read: Stamps,
@@ -115,6 +126,7 @@ impl Tls {
     /// Like [`Tls::new`], with further settings.
     pub fn with(settings: &Settings, extras: &Extras) -> Result<Arc<Self>, NodeError> {
         let has_others = settings.shared.total_nodes > 1 || settings.membership.joined;
+        let peer_names = settings.own.peers.iter().filter_map(|peer| remote_host(peer)).collect();
         let settings = settings.tls.clone();
         let node_names = node_names(&settings, extras)?;
         let read = Stamps::of(&settings);
@@ -122,18 +134,26 @@ impl Tls {
         configs.check_as_client(settings.nodes && has_others)?;
         let configs = Mutex::new(configs);
         let reloaded = Notify::new();
-        Ok(Arc::new(Self { settings, node_names, configs, read, reloaded }))
+        Ok(Arc::new(Self { settings, node_names, peer_names, configs, read, reloaded }))
     }
 
-    /// Warns if clients hold certificates of the nodes' authority, and nothing sets nodes apart.
-    pub(crate) fn warn_of_shared_authority(&self, settings: &Settings) {
-        let is_shared = self.settings.nodes && self.settings.clients;
-        if is_shared && self.node_names.is_empty() && settings.own.cluster_secret.is_none() {
-            tracing::warn!(
-                "a client certificate that is also valid for servers passes as a node's: set \
-                 tls-node-names or cluster-secret"
-            );
-        }
+    /// What the certificate of a connection proves. Its handshake has checked the authority, and
+    /// `tls-node-names` if there are any.
+    pub(crate) fn shown_by(&self, stream: &Stream) -> Shown {
+        let Some(theirs) = stream.peer_certificate() else { return Shown::Nothing };
+        let is_like_own = |own: CertificateDer<'_>| {
+            let holder = trust::holder(&own);
+            own[..] == theirs[..] || (holder.is_some() && holder == trust::holder(theirs))
+        };
+        let is_of_node = !self.node_names.is_empty()
+            || self.configs().own.is_some_and(is_like_own)
+            || trust::has_name(theirs, &self.peer_names);
+        if is_of_node { Shown::OfNode } else { Shown::Trusted }
+    }
+
+    /// Whether this node has a certificate to show that its links do not use.
+    pub(crate) fn can_show_certificate(&self) -> bool {
+        self.settings.clients && !self.settings.nodes
     }
 
     /// For each setting with certificates in use, the Unix time at which the first one expires.
@@ -169,7 +189,7 @@ impl Tls {
         serves_tools: bool,
         stream: TcpStream,
     ) -> Option<Incoming> {
-        if port == (Port::Nodes { http: false }) && !self.settings.nodes {
+        if port == (Port::Nodes { http: false }) && !self.allows_tls(port) {
             return Some(Incoming::Node(Stream::Plain(stream)));
         }
         let peer = stream.peer_addr();
@@ -226,7 +246,8 @@ impl Tls {
 
     /// Whether any client of a port may use TLS.
     fn allows_tls(&self, port: Port) -> bool {
-        self.settings.nodes || (self.settings.doors && port != Port::Nodes { http: false })
+        let verifies_nodes = self.settings.nodes || self.settings.clients;
+        verifies_nodes || (self.settings.doors && port != Port::Nodes { http: false })
     }
 
     async fn accept_tls(
@@ -274,6 +295,16 @@ impl Tls {
             Some(config) => net::connect(stream, ServerName::from(address.ip()), config).await,
             None => Ok(Stream::Plain(stream)),
         }
+    }
+
+    /// The same for one handshake that shows the certificate, if [`Tls::can_show_certificate`].
+    pub(crate) async fn connect_to_gate(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+    ) -> io::Result<Stream> {
+        let config = self.configs().to_gates.expect("the node can show its certificate");
+        net::connect(stream, ServerName::from(address.ip()), config).await
     }
 
     /// Turns a connection to the HTTP door at `address` into a TLS connection, if doors use TLS.
@@ -367,14 +398,22 @@ fn node_names(
     extras: &Extras,
 ) -> Result<Vec<ServerName<'static>>, NodeError> {
     let wrong = |problem: String| NodeError::setting("tls-node-names", problem);
-    if !settings.nodes && !extras.tls_node_names.is_empty() {
-        return Err(wrong("it needs tls-nodes".to_owned()));
+    if !settings.nodes && !settings.clients && !extras.tls_node_names.is_empty() {
+        return Err(wrong("it needs tls-nodes or tls-clients".to_owned()));
     }
     let parse = |name: &String| {
         ServerName::try_from(name.clone())
             .map_err(|_| wrong(format!("{name:?} is neither a DNS name nor an IP address")))
     };
     extras.tls_node_names.iter().map(parse).collect()
+}
+
+/// The host in the address of a peer, unless it is this machine, whose name any certificate may
+/// have.
+fn remote_host(peer: &str) -> Option<ServerName<'static>> {
+    let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host).trim_matches(['[', ']']);
+    let is_own = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
+    ServerName::try_from(host.to_owned()).ok().filter(|_| !is_own)
 }
 
 /// Finds the protocol of the first bytes, if they arrived in time.

@@ -2,6 +2,7 @@
 //! so the address of a peer proves nothing. The names in the settings tell a node's certificate
 //! from the others that its authority has signed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -223,6 +224,27 @@ impl ClientCertVerifier for ListedVerifier {
     }
 }
 
+/// Whether a certificate is valid for one of these names.
+pub(super) fn has_name(certificate: &CertificateDer<'_>, names: &[ServerName<'_>]) -> bool {
+    ParsedCertificate::try_from(certificate)
+        .is_ok_and(|it| names.iter().any(|name| verify_server_name(&it, name).is_ok()))
+}
+
+/// The subject of a certificate and all its names, which a renewal keeps.
+pub(super) fn holder(certificate: &CertificateDer<'_>) -> Option<(Vec<u8>, BTreeSet<String>)> {
+    let mut parsed = RootCertStore::empty();
+    parsed.add(certificate.clone()).ok()?;
+    // The verifier lists the names for one that no certificate has.
+    let absent = ServerName::try_from("invalid").ok()?;
+    match verify_server_name(&ParsedCertificate::try_from(certificate).ok()?, &absent) {
+        Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+            presented,
+            ..
+        })) => Some((parsed.roots[0].subject.to_vec(), presented.into_iter().collect())),
+        _ => None,
+    }
+}
+
 /// Whether a certificate is refused because it has X.509 version 1.
 pub(super) fn is_of_version_1(error: &Error) -> bool {
     is_of_webpki(error, "UnsupportedCertVersion")
@@ -239,12 +261,17 @@ fn is_of_webpki(error: &Error, name: &str) -> bool {
 pub(super) struct PeerVerifier {
     client: Arc<dyn ClientCertVerifier>,
     node: NodeVerifier,
+    own: Option<CertificateDer<'static>>,
 }
 
 impl PeerVerifier {
-    /// Accepts certificates that both `client` and `node` accept.
-    pub(super) fn new(client: Arc<dyn ClientCertVerifier>, node: NodeVerifier) -> Self {
-        Self { client, node }
+    /// Accepts certificates that both `client` and `node` accept, and `own` whoever has signed it.
+    pub(super) fn new(
+        client: Arc<dyn ClientCertVerifier>,
+        node: NodeVerifier,
+        own: Option<CertificateDer<'static>>,
+    ) -> Self {
+        Self { client, node, own }
     }
 }
 
@@ -259,6 +286,9 @@ impl ClientCertVerifier for PeerVerifier {
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        if self.own.as_ref().is_some_and(|own| own[..] == certificate[..]) {
+            return Ok(ClientCertVerified::assertion());
+        }
         self.node.check(certificate, between, now)?;
         self.client.verify_client_cert(certificate, between, now)
     }

@@ -2,6 +2,7 @@
 
 mod balanced;
 mod half_close;
+mod joining;
 mod loading;
 mod named;
 mod redis_cli;
@@ -392,8 +393,6 @@ fn only_a_certificate_with_the_name_of_a_node_makes_a_node() {
         start(1, &theirs, &["--tls-clients=require", "--founding=auto", "--peers", &peer]);
     until("it is refused", || cluster.log(0).contains("NotValidForName").then_some(()));
     until("it stays alone", || other.log(0).contains("node 1 of 1 is ready").then_some(()));
-    let warns = |cluster: &Cluster| cluster.log(0).contains("set tls-node-names");
-    assert!(warns(&other) && !warns(&cluster));
 
     other.kill(0);
     for (names, problem) in [("localhost", "none of tls-node-names"), ("a/b", "neither a DNS name")]

@@ -11,9 +11,9 @@ use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 
 use super::config::Config;
+use super::process;
 use super::reader::Directive;
-use super::{process, title};
-use crate::app::Failure;
+use crate::app::{Failure, title};
 
 /// The variable by which the child knows its role.
 const ROLE: &str = "DRIFTLESS_IS_DAEMON";
@@ -36,7 +36,7 @@ pub(super) fn start(directives: &[Directive]) -> Result<(), Failure> {
 
 fn spawn(directives: &[Directive]) -> io::Result<String> {
     let (mut ours, theirs) = UnixStream::pair()?;
-    title::again(&env::args_os().collect::<Vec<_>>())?
+    title::again(&title::arguments())?
         .env(ROLE, "1")
         .stdin(OwnedFd::from(theirs))
         .stdout(Stdio::null())

@@ -3,6 +3,7 @@
 mod caught_up;
 mod folders;
 mod founding;
+mod joining;
 mod lost_disks;
 mod only_copy;
 mod outages;

@@ -27,14 +27,14 @@ fn restart(cluster: &mut Cluster, at: usize, peers: &[usize], flags: &[&str]) {
 }
 
 /// Waits until a write succeeds. Of two nodes, it needs both.
-fn write(cluster: &Cluster, at: usize, password: Option<&str>) {
+pub(super) fn write(cluster: &Cluster, at: usize, password: Option<&str>) {
     let login = password.map(|password| format!(":{password}@")).unwrap_or_default();
     let url = format!("redis://{login}{}/", cluster.address(at));
     until("a write succeeds", || connect(&url).ok()?.set::<_, _, ()>("key", 1).ok());
 }
 
 /// The error of a new node with these flags.
-fn refusal_of_stranger(cluster: &Cluster, flags: &[&str]) -> String {
+pub(super) fn refusal_of_stranger(cluster: &Cluster, flags: &[&str]) -> String {
     let mut stranger = Cluster::start(1, &[]);
     stranger.kill(0);
     stranger.wipe(0);

@@ -68,13 +68,45 @@ fn a_setting_without_effect_is_reported_at_each_start() {
     assert_eq!(send(&mut admin, "ACL SETUSER default resetpass >swordfish"), OK);
     until("the node warns", || (warnings(&cluster) == 1).then_some(()));
     cluster.kill(0);
-    cluster.set_arguments(0, &["--password=new", "--cluster-secret=a\n", "--accepted-secret=a\n"]);
+    cluster.set_arguments(
+        0,
+        &["--password=swordfish", "--cluster-secret=a\n", "--accepted-secret=a\n"],
+    );
     cluster.restart(0);
     assert_eq!(valid(&cluster), ["swordfish"]);
     until("it warns again", || (warnings(&cluster) == 2).then_some(()));
     for text in ["cluster-secret ends with a line break", "ignores accepted-secret"] {
         assert!(cluster.log(0).contains(text), "{text}");
     }
+}
+
+#[test]
+fn a_new_setting_replaces_the_stored_passwords_of_a_lone_node() {
+    let restart = |cluster: &mut Cluster, flags: &[&str]| {
+        cluster.kill(0);
+        cluster.set_arguments(0, flags);
+        cluster.restart(0);
+        valid(cluster)
+    };
+    for rule in [">swordfish", "nopass"] {
+        let (mut cluster, mut admin) = start();
+        assert_eq!(send(&mut admin, &format!("ACL SETUSER default resetpass {rule}")), OK);
+        if rule != "nopass" {
+            assert_eq!(restart(&mut cluster, &[]), ["swordfish"], "no setting opens nothing");
+        }
+        assert_eq!(restart(&mut cluster, &["--password=new"]), ["new"], "{rule}");
+    }
+
+    let (mut cluster, mut admin) = start();
+    assert_eq!(send(&mut admin, "ACL SETUSER default >new"), OK);
+    assert_eq!(restart(&mut cluster, &["--password=new"]), ["swordfish", "new"], "it is stored");
+    let mut admin = connect(&cluster, 0);
+    assert_eq!(send(&mut admin, "AUTH new"), OK);
+    assert_eq!(send(&mut admin, "CONFIG SET requirepass swordfish"), OK);
+    assert_eq!(restart(&mut cluster, &["--password=new"]), ["swordfish"], "it is unchanged");
+    std::fs::remove_file(cluster.data_dir(0).join("logins.toml")).unwrap();
+    assert_eq!(restart(&mut cluster, &["--password=other"]), ["swordfish"], "it is only recorded");
+    assert_eq!(restart(&mut cluster, &["--password=new"]), ["new"]);
 }
 
 #[test]
