@@ -98,9 +98,11 @@ fn a_cluster_gets_a_secret_and_changes_it_node_by_node() {
 fn one_round_of_restarts_changes_the_password() {
     // The node with the higher number dials, so the order matters.
     for order in [[0, 1], [1, 0]] {
-        let mut cluster = Cluster::start(2, &["--password", "old"]);
+        // Only the first handshake logs the advice, and it computes slow hashes on both sides.
+        let patient = "--connect-timeout-ms=20000";
+        let mut cluster = Cluster::start(2, &["--password", "old", patient]);
         write(&cluster, 0, Some("old"));
-        restart(&mut cluster, order[0], &[order[1]], &["--password", "new"]);
+        restart(&mut cluster, order[0], &[order[1]], &["--password", "new", patient]);
         await_log(&cluster, order[0], "set accepted-secret to the old one");
         let flags = ["--password", "new", "--accepted-secret", "old"];
         for (flags, at) in
