@@ -24,22 +24,25 @@ mod write;
 pub use form::{Form, Version};
 pub use libraries::{libraries, put_libraries};
 pub(crate) use module::id_in;
-pub use module::{MODULE, ModuleId, put_module_payload};
+pub use module::{MODULE, ModuleId, module_frame, put_module_payload};
 pub use payload::{Payload, checksum, put_payload};
 pub use source::Source;
 pub use stream::{
-    Consumer, ConsumerGroup, EntryFields, Pending, StreamId, StreamState, StreamWriter,
+    Consumer, ConsumerGroup, EntryFields, Holder, Pending, Section, StreamAssembly, StreamId,
+    StreamNodes, StreamPart, StreamState, StreamWriter,
 };
 pub use word::Word;
 pub(crate) use write::put_members;
-pub use write::{put_hash, put_length, put_list, put_set, put_sorted_set, put_string, put_text};
+pub use write::{
+    put_hash, put_length, put_list, put_score, put_set, put_sorted_set, put_string, put_text,
+};
 
 use crate::bytes::Malformed;
 
 /// A part of a value.
 #[derive(Clone, Copy, Debug)]
 pub enum Piece<'a> {
-    /// A whole string.
+    /// A string. A [`Source`] passes it whole, and a backup may pass it in several pieces.
     String(&'a [u8]),
     /// The next element of a list.
     Element(&'a [u8]),

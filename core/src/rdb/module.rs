@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::rdb::payload::end_payload;
-use crate::rdb::{Payload, Sink, Source, Version, ensure, put_length, put_string};
+use crate::rdb::{Payload, Sink, Source, Version, ensure, put_length};
 
 /// The byte that stands in the place of a [`Form`](super::Form) before the value of a module.
 pub const MODULE: u8 = 7;
@@ -100,12 +100,23 @@ pub(crate) fn id_in(payload: &[u8]) -> Result<(ModuleId, Source<'_>), Malformed>
 /// Appends the payload of a module's value that is one string.
 pub fn put_module_payload(out: &mut Vec<u8>, id: ModuleId, string: &[u8]) {
     let start = out.len();
+    let [before, behind] = module_frame(id, string.len() as u64);
     out.push(MODULE);
-    put_length(out, id.0);
-    put_length(out, STRING);
-    put_string(out, string);
-    put_length(out, END);
+    out.extend(before);
+    out.extend_from_slice(string);
+    out.extend(behind);
     end_payload(out, start, SINCE);
+}
+
+/// The bytes of such a body before and behind a string of `len` bytes.
+pub fn module_frame(id: ModuleId, len: u64) -> [Vec<u8>; 2] {
+    [&[id.0, STRING, len][..], &[END]].map(|numbers| {
+        let mut out = Vec::new();
+        for number in numbers {
+            put_length(&mut out, *number);
+        }
+        out
+    })
 }
 
 #[cfg(test)]

@@ -63,16 +63,21 @@ pub fn put_sorted_set<'a>(
     all: impl Iterator<Item = (&'a [u8], f64)>,
 ) -> Form {
     put_each(out, count, all, |out, (member, score)| {
-        assert!(!score.is_nan(), "no score is NaN");
         put_string(out, member);
-        if score.is_infinite() {
-            out.push(if score > 0.0 { INFINITY } else { NEGATIVE_INFINITY });
-        } else {
-            // The text is so short that its length takes one byte.
-            put_string(out, &Word::of_double(score));
-        }
+        put_score(out, score);
     });
     Form::Zset
+}
+
+/// Appends the score behind a member of [`Form::Zset`].
+pub fn put_score(out: &mut Vec<u8>, score: f64) {
+    assert!(!score.is_nan(), "no score is NaN");
+    if score.is_infinite() {
+        out.push(if score > 0.0 { INFINITY } else { NEGATIVE_INFINITY });
+    } else {
+        // The text is so short that its length takes one byte.
+        put_string(out, &Word::of_double(score));
+    }
 }
 
 /// Appends a hash. `all` gives its fields, and is called twice.

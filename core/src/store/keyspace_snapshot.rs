@@ -12,12 +12,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
-use crate::ids::{Keyspace, NodeId};
+use crate::ids::{Key, Keyspace, NodeId};
 use crate::store::Type;
 use crate::store::Version;
 use crate::store::collection::{Layout, verify};
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
+use crate::store::passing::Head;
 use crate::store::pieces::{Partial, Place};
 use crate::store::record::INLINE_MOST;
 use crate::store::segment::{Entry, Segment};
@@ -197,7 +198,7 @@ impl KeyspaceSnapshot {
         chunk: &mut Chunk<'_>,
         waste: &mut Waste,
     ) -> bool {
-        // The reader of a shadow holds all chunks until one ends between two entries.
+        // A reader of an earlier release holds all chunks until one ends between two entries.
         if matches!(self.owner, Owner::Shadow(_)) && self.remaining() > 0 {
             self.saved.write_large(chunk, waste);
             return false;
@@ -415,6 +416,15 @@ impl PartialEntry {
         reader: &mut Reader<'_>,
         layout: Layout,
     ) -> Result<(), Malformed> {
+        let piece = self.next_piece(reader)?;
+        self.value.take(piece, layout)
+    }
+
+    /// Reads the next piece, and leaves its bytes of the value to the caller.
+    pub(super) fn next_piece<'a>(
+        &mut self,
+        reader: &mut Reader<'a>,
+    ) -> Result<&'a [u8], Malformed> {
         let piece = reader.bytes()?;
         if piece.is_empty() || piece.len() > self.remaining {
             return Err(Malformed);
@@ -422,14 +432,26 @@ impl PartialEntry {
         self.remaining -= piece.len();
         let (key, value) = piece.split_at(piece.len().min(self.key_len - self.key.len()));
         self.key.extend_from_slice(key);
-        self.value.take(value, layout)
+        Ok(value)
+    }
+
+    /// See [`Partial::form`].
+    pub(super) fn form(&self) -> (Type, bool) {
+        self.value.form()
+    }
+
+    /// All but its value, once the key is complete.
+    pub(super) fn head(&self) -> Option<Head<'_>> {
+        let key = Key { keyspace: self.keyspace, name: &self.key };
+        let head = Head { key, value_type: self.form().0, expires_at: self.deadline.time() };
+        (self.key.len() == self.key_len).then_some(head)
     }
 
     /// Passes the complete entry on.
-    pub(super) fn finish(
+    pub(super) fn finish<E: From<Malformed>>(
         self,
-        pass: impl FnOnce(Entry<'_>) -> Result<(), Malformed>,
-    ) -> Result<(), Malformed> {
+        pass: impl FnOnce(Entry<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
         let Self { key, deadline, version, value, .. } = self;
         let body = value.finish()?;
         pass(Entry { key: &key, content: body.content(), deadline, version })

@@ -24,6 +24,7 @@ mod locks;
 mod offset;
 mod order;
 mod part;
+mod passing;
 mod patch;
 mod pieces;
 mod prefetch;
@@ -72,6 +73,7 @@ pub(crate) use keyspace_snapshot::Owner;
 pub(crate) use locks::{LockSet, Locks};
 pub(crate) use offset::{Median, Offset};
 pub(crate) use order::Due;
+pub(crate) use passing::{ChunkReader, Head, Passing};
 pub(crate) use patch::{Baseline, Patch};
 pub(crate) use prefetch::{Prefetch, TOGETHER};
 use record::INLINE_MOST;
@@ -79,6 +81,7 @@ pub(crate) use retime::retime;
 pub(crate) use sample::Sampling;
 pub(crate) use scan::Grain;
 pub(crate) use shadow::ChunkEnd;
+pub(crate) use stream::RecordReader;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,
 };

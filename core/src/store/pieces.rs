@@ -13,7 +13,7 @@ use crate::store::text::{Blocks, Text};
 use crate::store::waste::Waste;
 
 /// Bytes of the length of an item.
-const LENGTH: usize = 4;
+pub(super) const LENGTH: usize = 4;
 
 /// How far a value has been read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -85,6 +85,7 @@ fn read_items(items: Items<'_>, place: &mut Place, most: usize, out: &mut Vec<u8
 /// A value of which pieces are missing.
 #[derive(Debug)]
 pub(super) struct Partial {
+    kind: Type,
     body: Body,
     has_trees: bool,
     /// Bytes that are not in `body` yet.
@@ -97,7 +98,12 @@ impl Partial {
             Type::String => Body::default(),
             _ => Body::Items(Collection::new(kind)),
         };
-        Self { body, has_trees, rest: Vec::new() }
+        Self { kind, body, has_trees, rest: Vec::new() }
+    }
+
+    /// Its type, and whether it is a collection in trees or a sparse string.
+    pub(super) fn form(&self) -> (Type, bool) {
+        (self.kind, self.has_trees)
     }
 
     /// Takes the next bytes.

@@ -1,8 +1,9 @@
 //! Shadow copies: snapshots that backups read at their own speed. A store may have several, beside
 //! the snapshot of its replica. So a slow backup holds up neither compaction nor repairs.
 //!
-//! A shadow has the chunks of a [snapshot](super::snapshot). Any empty store can load them. After
-//! a chunk that ends with a whole entry, another empty store may take the next one.
+//! A shadow has the chunks of a [snapshot](super::snapshot). A backup lets their keys
+//! [pass](super::passing). After a chunk that ends with a whole entry, one of another shadow may
+//! follow.
 
 use alloc::vec::Vec;
 

@@ -34,7 +34,7 @@ use crate::store::{Content, Store, Text, Version};
 use crate::time::WallTime;
 
 /// The format of chunks.
-const FORMAT: u8 = 2;
+pub(super) const FORMAT: u8 = 2;
 /// Bytes before the first entry of a chunk.
 const HEADER: usize = 9;
 
@@ -171,7 +171,7 @@ impl Store {
         self.loading.partial.is_none()
     }
 
-    fn load(&mut self, keyspace: Keyspace, entry: Entry<'_>) -> Result<(), Malformed> {
+    pub(super) fn load(&mut self, keyspace: Keyspace, entry: Entry<'_>) -> Result<(), Malformed> {
         self.table_mut(keyspace).load(entry).then_some(()).ok_or(Malformed)
     }
 }

@@ -16,8 +16,9 @@ use driftless_core::{PartitionId, WallTime};
 use super::Failure;
 use super::moment::Moment;
 
-/// The exit code of a backup that is written, but surely lacks data.
-const INCOMPLETE: u8 = 3;
+/// The exit code of a command that has copied what it could, but has left something out, or may
+/// have.
+pub(super) const INCOMPLETE: u8 = 3;
 
 /// The wanted export.
 #[derive(Debug, clap::Args)]
@@ -65,7 +66,7 @@ pub(super) fn exit_code(outcome: Result<bool, Failure>) -> ExitCode {
     }
 }
 
-/// Returns false if a partition is missing or damaged.
+/// Returns false if the backup may lack an acknowledged write.
 fn export(Export { directories, output, until }: &Export) -> Result<bool, Failure> {
     let name = name_of(output)?;
     let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
@@ -106,7 +107,7 @@ fn export(Export { directories, output, until }: &Export) -> Result<bool, Failur
     let has_left_out = until.is_some() && !sources.ring().eventual_keyspaces().is_empty();
     let kind = if has_left_out { " of the consensus keyspaces" } else { "" };
     eprintln!("{keys} keys{kind} are exported to {name}{time}: {gaps}");
-    Ok(gaps.lost == 0)
+    Ok(gaps.notes.is_empty())
 }
 
 /// What messages call the file of a backup. Refuses a terminal.

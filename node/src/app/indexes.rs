@@ -48,7 +48,13 @@ pub(super) fn named<'i>(indexes: &'i [Index], name: &[u8]) -> Option<&'i Index> 
 pub(super) fn list(connection: &mut Connection) -> io::Result<Listing> {
     let names = match call(connection, &[b"FT._LIST"])? {
         Answer::Array(names) | Answer::Set(names) => names,
-        Answer::Error(text) if text.starts_with("NOPERM") => return Ok(Listing::Forbidden(text)),
+        Answer::Error(text) if text.starts_with("NOPERM") => {
+            return Ok(if counts_none(connection) {
+                Listing::Shown(Vec::new())
+            } else {
+                Listing::Forbidden(text)
+            });
+        }
         _ => return Ok(Listing::Absent),
     };
     let mut indexes = Vec::new();
@@ -127,6 +133,12 @@ fn call(connection: &mut Connection, command: &[&[u8]]) -> io::Result<Answer> {
         Answer::Error(text) if is_for_now(&text) => Err(io::Error::other(text)),
         answer => Ok(answer),
     }
+}
+
+/// Whether INFO says that there is no index. Redis shows that to users who may not list them.
+fn counts_none(connection: &mut Connection) -> bool {
+    let modules = connection.info("modules").unwrap_or_default();
+    modules.get("search_number_of_indexes").is_some_and(|count| count == "0")
 }
 
 /// Whether an error says that an index does not exist. Its wording differs between releases.

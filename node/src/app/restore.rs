@@ -32,7 +32,7 @@ use driftless_core::ring::Ring;
 use driftless_core::{Keyspace, WallTime};
 
 use super::Failure;
-use super::cli::evictions::Evictions;
+use super::cli::evictions::{Evicted, Evictions};
 use super::cli::progress::{Progress, Unit};
 use super::contact::{Contact, ContactFlags};
 use super::export::{self, Gaps};
@@ -58,6 +58,8 @@ const ONLY_EVENTUAL: &str = "no flushed key is found, and eventual keyspaces hav
 struct Found {
     keys: u64,
     gaps: Gaps,
+    /// A sentence for each kind of thing that is found, and is not restored or may be lost again.
+    losses: Vec<String>,
 }
 
 /// The wanted restore.
@@ -112,7 +114,7 @@ pub(super) fn run(wanted: &Restore) -> ExitCode {
 }
 
 impl Restore {
-    /// Returns false if the old keys may be incomplete.
+    /// Returns false if it has left out an old key or index, or may have.
     fn run(&self) -> Result<bool, Failure> {
         self.output.as_deref().map(export::name_of).transpose()?;
         let server = self.contact.cluster.candidates()?.choose()?;
@@ -137,14 +139,13 @@ impl Restore {
             eprintln!("An earlier flush is not undone by this. For its keys, pass {earlier}");
         }
         let flushed = sources.undo().map(|it| it.keyspaces).unwrap_or_default();
-        let lost: Vec<_> = flushed.iter().filter(|it| nodes.is_eventual(it.0)).collect();
-        for keyspace in &lost {
-            eprintln!(
-                "Warning: keyspace {} is eventual, so its flushed keys stay lost.",
-                keyspace.0
-            );
+        let is_wanted = |it: &Keyspace| self.keyspace.is_none_or(|wanted| wanted == it.0);
+        let lost: Vec<_> =
+            flushed.iter().filter(is_wanted).filter(|it| nodes.is_eventual(it.0)).collect();
+        for Keyspace(number) in &lost {
+            eprintln!("Warning: keyspace {number} is eventual, so its flushed keys stay lost.");
         }
-        let Found { keys, gaps } = match &self.output {
+        let Found { keys, gaps, mut losses } = match &self.output {
             Some(path) => self.write_file(&sources, time, path)?,
             None => self.write_keys(&sources, time, &ring, &spool, &contact.server, &mut target)?,
         };
@@ -154,7 +155,14 @@ impl Restore {
         if !gaps.notes.is_empty() {
             eprintln!("driftless: the old keys may be incomplete: {gaps}");
         }
-        Ok(gaps.notes.is_empty())
+        // A time asks only for the consensus keyspaces.
+        if self.last_flush && !lost.is_empty() {
+            losses.push("The keys of eventual keyspaces stay lost.".to_owned());
+        }
+        if !losses.is_empty() {
+            eprintln!("driftless: the restore is incomplete. {}", losses.join(" "));
+        }
+        Ok(gaps.notes.is_empty() && losses.is_empty())
     }
 
     fn write_file(&self, sources: &Sources, time: WallTime, path: &Path) -> Result<Found, Failure> {
@@ -171,7 +179,7 @@ impl Restore {
         gaps.notes.iter().try_for_each(|text| writer.remark(text)).map_err(failed)?;
         let keys = writer.finish().map_err(failed)?;
         eprintln!("{keys} keys are written to {name}, as of {}", calendar::show(time));
-        Ok(Found { keys, gaps })
+        Ok(Found { keys, gaps, losses: Vec::new() })
     }
 
     fn write_keys(
@@ -193,8 +201,13 @@ impl Restore {
         })?;
         self.judge(batch.take(), ring, target, &mut plan, &mut planned)?;
         self.show_plan(&planned, time);
-        indexes.plan(self.replace, target)?;
-        let found = Found { keys: planned.total(), gaps };
+        let mut found = Found { keys: planned.total(), gaps, losses: Vec::new() };
+        if let count @ 1.. = planned.count(Fate::Eventual) {
+            found.losses.push(format!("Keys whose keyspace has become eventual: {count}."));
+        }
+        if let count @ 1.. = indexes.plan(self.replace, target)? {
+            found.losses.push(format!("Search indexes that are left out: {count}."));
+        }
         let count = plan.len();
         if count == 0 && indexes.all().is_empty() {
             say!("There is nothing to restore.");
@@ -221,7 +234,9 @@ impl Restore {
         }
         let outcome = outcome.and_then(|()| indexes.restore(self.replace, target));
         outcome.map_err(|error| format!("{error}; run the command again to go on"))?;
-        match (failed, evictions.finish()) {
+        let Evicted { count: evicted, is_certain } = evictions.finish();
+        found.losses.extend((!is_certain).then(|| Evicted::DOUBT.to_owned()));
+        match (failed, evicted) {
             (0, 0) => Ok(found),
             (0, evicted) => {
                 Err(format!("keys were evicted during the restore ({evicted}): raise maxmemory")

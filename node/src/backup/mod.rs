@@ -8,6 +8,7 @@
 //! Only an empty file loads with a warning, because it is a valid backup of 0.1.0.
 //! This module knows no node. A path that begins with `s3://` names an object in a bucket.
 
+mod frame;
 mod gzip;
 mod marks;
 mod moment;
@@ -16,7 +17,9 @@ mod parts;
 mod read;
 mod script;
 mod sink;
+mod spool;
 mod stores;
+mod stream_parts;
 mod temp_file;
 #[cfg(test)]
 mod tests;
@@ -26,6 +29,7 @@ mod writer;
 pub use moment::Moment;
 pub use parts::each_part;
 pub use read::{Contents, Input, Place, Skipped, Target, User, read, split};
+pub(crate) use spool::spool_in;
 pub use writer::{Form, Format, Writer};
 
 use std::io;

@@ -3,19 +3,20 @@
 use std::io;
 
 use driftless_core::WallTime;
-use driftless_core::store::Store;
+use driftless_core::command::contents::Pages;
 
 use crate::answer::{Answer, is_for_now};
 use crate::backup::{Writer, invalid};
 
 const EVENTUAL_ONLY: &str = "the backup has only the eventual keyspaces and the users: it lacks \
                              consensus keyspaces, functions and notify-keyspace-events";
+const UNKNOWN_FORM: &str =
+    "the node has sent a page of an unknown form: use a program of its version";
 
-/// A backup between its first answer and its last.
+/// A backup between its first answer and its last. Memory holds one page, or one large element.
 #[derive(Debug)]
 pub struct Moment {
-    /// The pages since the last whole key. So memory holds one page, or one large value.
-    pages: Store,
+    pages: Pages,
     is_eventual_only: bool,
 }
 
@@ -43,7 +44,7 @@ impl Moment {
             each_pair(users, |name, rules| writer.user(name, rules))?;
             writer.remark(EVENTUAL_ONLY)?;
         }
-        Ok(Self { pages: Store::new(0), is_eventual_only: users.is_some() })
+        Ok(Self { pages: Pages::default(), is_eventual_only: users.is_some() })
     }
 
     /// A sentence on what the backup lacks, unless it is of the whole cluster.
@@ -54,19 +55,17 @@ impl Moment {
     /// Takes an answer to [`Moment::NEXT`]. Returns whether the backup goes on.
     pub fn take(&mut self, answer: Answer, writer: &mut Writer) -> io::Result<bool> {
         if answer == Answer::Null {
-            return if self.pages.is_loaded() { Ok(false) } else { Err(unexpected()) };
+            return if self.pages.is_between_keys() { Ok(false) } else { Err(unexpected()) };
         }
         let [Answer::Integer(now), Answer::Integer(skew), Answer::Bulk(chunk)] =
             &parts(answer)?[..]
         else {
             return Err(unexpected());
         };
-        self.pages.load_chunk(chunk).map_err(|_| unexpected())?;
-        if self.pages.is_loaded() {
-            let pages = std::mem::replace(&mut self.pages, Store::new(0));
-            writer.put_keys(&pages, WallTime(now.unsigned_abs()), *skew)?;
-            writer.put_shared(&pages)?;
-        }
+        let now = WallTime(now.unsigned_abs());
+        let outcome = self.pages.read(chunk, now, *skew, |part| writer.part(part));
+        outcome.map_err(|fault| fault.or(UNKNOWN_FORM))?;
+        self.pages.take_shared().map_or(Ok(()), |store| writer.put_shared(&store))?;
         Ok(true)
     }
 }
@@ -95,5 +94,5 @@ fn parts(answer: Answer) -> io::Result<Vec<Answer>> {
 }
 
 fn unexpected() -> io::Error {
-    invalid("the node has sent a page of an unknown form: use a program of its version")
+    invalid(UNKNOWN_FORM)
 }

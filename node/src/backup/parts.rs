@@ -2,7 +2,6 @@
 
 use std::io;
 
-use crate::backup::invalid;
 use crate::backup::script::{Body, Fault, Script};
 
 /// Passes on the short commands that give a key the value in a payload of DUMP.
@@ -11,10 +10,7 @@ pub fn each_part(
     payload: &[u8],
     mut each: impl FnMut(&[&[u8]]) -> io::Result<()>,
 ) -> io::Result<()> {
-    let unreadable = || invalid("the value has an unknown form");
-    let body = Body::of(payload).map_err(|_| unreadable())?;
-    Script::new(name, None, &mut each).finish_with(body).map_err(|fault| match fault {
-        Fault::Malformed => unreadable(),
-        Fault::Io(error) => error,
-    })
+    let script = Script::new(name, None, &mut each);
+    let outcome = Body::of(payload).map_err(Fault::from).and_then(|body| script.finish_with(body));
+    outcome.map_err(|fault| fault.or("the value has an unknown form"))
 }

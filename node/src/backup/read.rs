@@ -4,7 +4,6 @@
 
 mod commands;
 mod cut;
-mod frame;
 mod indexes;
 mod input;
 mod rdb;
@@ -21,8 +20,8 @@ pub use words::split;
 use crate::answer::Answer;
 use crate::backup::marks::{HEADER, Note};
 use crate::backup::{gzip, invalid, resembles};
-use crate::indexes::Index;
-use crate::{unicode, value};
+use crate::indexes::{Index, UNNAMED};
+use crate::{clock, unicode, value};
 
 const EMPTY: &str = "the file is empty: 0.1.0 saved a cluster without keys that way, but a later \
                      backup is never empty";
@@ -107,6 +106,21 @@ pub struct Contents {
     pub skipped: BTreeMap<String, Skipped>,
     /// What the person who loads the file should know.
     pub warnings: Vec<String>,
+    /// Whether it is an AOF that ends within a command or a transaction. A warning says where.
+    pub is_cut: bool,
+}
+
+impl Contents {
+    /// The number of skipped keys that have not expired.
+    pub fn lost_keys(&self) -> u64 {
+        let keys = self.skipped.values().filter(|it| it.first.is_some());
+        keys.map(|it| it.count - it.expired).sum()
+    }
+
+    /// Whether it may have search indexes of which not even the names are known.
+    pub fn has_unnamed_indexes(&self) -> bool {
+        self.warnings.iter().any(|warning| warning.starts_with(UNNAMED))
+    }
 }
 
 /// A user in a file.
@@ -127,6 +141,8 @@ pub struct Skipped {
     pub count: u64,
     /// The name of the first one, if they are keys.
     pub first: Option<Vec<u8>>,
+    /// How many of them are keys that have expired.
+    pub expired: u64,
 }
 
 /// Reads one file, and passes its commands to a target. The error names the damaged place. The
@@ -237,12 +253,26 @@ impl<'t> Reading<'t> {
         self.bound(place)
     }
 
-    fn skip(&mut self, place: Place, kind: String, key: Option<&[u8]>) -> io::Result<()> {
-        if let Some(key) = key {
-            self.tell(|target| target.skipped_key(key, &kind))?;
-        }
-        let first = || Skipped { count: 0, first: key.map(<[u8]>::to_vec) };
-        self.contents.skipped.entry(kind).or_insert_with(first).count += 1;
+    /// Counts a record that is no key.
+    fn skip(&mut self, place: Place, kind: String) -> io::Result<()> {
+        self.contents.skipped.entry(kind).or_default().count += 1;
+        self.bound(place)
+    }
+
+    fn skip_key(
+        &mut self,
+        place: Place,
+        kind: String,
+        key: &[u8],
+        expires_at: Option<u64>,
+    ) -> io::Result<()> {
+        self.tell(|target| target.skipped_key(key, &kind))?;
+        // A later command of an AOF may renew the key.
+        let has_expired = !self.is_aof && expires_at.is_some_and(|at| at <= clock::wall().0);
+        let skipped = self.contents.skipped.entry(kind).or_default();
+        skipped.first.get_or_insert_with(|| key.to_vec());
+        skipped.count += 1;
+        skipped.expired += u64::from(has_expired);
         self.bound(place)
     }
 

@@ -8,11 +8,13 @@ mod stream;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Read};
 
 use driftless_core::bytes::Malformed;
 use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{Form, HashField, Payload, Piece, Sink, Source, put_module_payload};
+
+use crate::backup::{invalid, stream_parts};
 
 /// Bytes of values in one command: half of the smallest request that a node may be limited to. Only
 /// a single element exceeds them.
@@ -30,6 +32,16 @@ pub(super) type Emit<'a> = dyn FnMut(&[&[u8]]) -> io::Result<()> + 'a;
 pub(super) enum Fault {
     Malformed,
     Io(io::Error),
+}
+
+impl Fault {
+    /// The error, with this text for malformed bytes.
+    pub(super) fn or(self, malformed: impl Into<String>) -> io::Error {
+        match self {
+            Self::Malformed => invalid(malformed),
+            Self::Io(error) => error,
+        }
+    }
 }
 
 impl From<Malformed> for Fault {
@@ -65,15 +77,30 @@ impl<'a> Body<'a> {
 /// The commands for one key.
 pub(super) struct Script<'a, 'e> {
     key: &'a [u8],
+    emit: &'a mut Emit<'e>,
+    progress: Progress,
+}
+
+/// How far the commands for a key are.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
     /// The deadline, until a command has carried it.
     expires_at: Option<u64>,
-    emit: &'a mut Emit<'e>,
     has_begun: bool,
+    /// The bytes of a string that wait for their command.
+    text: Option<Vec<u8>>,
     batch: Batch,
+    stream: Option<stream::Progress>,
+}
+
+impl Progress {
+    pub(super) fn new(expires_at: Option<u64>) -> Self {
+        Self { expires_at: expires_at.map(deadline), ..Self::default() }
+    }
 }
 
 /// Elements that wait for their command.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Batch {
     command: &'static str,
     words: Vec<Vec<u8>>,
@@ -85,39 +112,57 @@ struct Batch {
 
 impl<'a, 'e> Script<'a, 'e> {
     pub(super) fn new(key: &'a [u8], expires_at: Option<u64>, emit: &'a mut Emit<'e>) -> Self {
-        // A server refuses 0, and numbers that are negative as an `i64`.
-        let expires_at = expires_at.map(|at| at.cast_signed().max(1).cast_unsigned());
-        Self { key, expires_at, emit, has_begun: false, batch: Batch::default() }
+        Self::resume(key, Progress::new(expires_at), emit)
+    }
+
+    /// Goes on after [`Script::suspend`].
+    pub(super) fn resume(key: &'a [u8], progress: Progress, emit: &'a mut Emit<'e>) -> Self {
+        Self { key, emit, progress }
+    }
+
+    pub(super) fn suspend(self) -> Progress {
+        self.progress
     }
 
     /// Adds the body of the value. A list, set, sorted set or hash may come as several bodies.
     pub(super) fn add(&mut self, form: Form, body: &[u8]) -> Result<(), Fault> {
-        if is_stream(form) {
-            self.begin()?;
-            return stream::add(self, form, body);
-        }
-        decode(form, body, self)
+        if is_stream(form) { self.add_stream(form, || body) } else { decode(form, body, self) }
+    }
+
+    /// Adds the body of a stream, which `open` gives from its first byte on.
+    pub(super) fn add_stream<R: Read>(
+        &mut self,
+        form: Form,
+        open: impl Fn() -> R,
+    ) -> Result<(), Fault> {
+        stream_parts::each(form, open, &mut |part| self.stream_part(part))
     }
 
     /// Adds the whole value, and emits the last commands.
     pub(super) fn finish_with(mut self, body: Body<'_>) -> Result<(), Fault> {
         match body {
-            Body::Plain(form, body) => self.add(form, body)?,
+            Body::Plain(form, body) => self.add(form, body).and_then(|()| self.finish()),
             Body::Module(row, fields) => {
                 let mut payload = Vec::new();
                 put_module_payload(&mut payload, row.id, &module_text(fields)?);
-                let time = self.expires_at.take().unwrap_or(0).to_string();
-                self.command("RESTORE", &[time.as_bytes(), &payload, b"REPLACE", b"ABSTTL"])?;
+                self.restore(&payload)
             }
         }
-        self.finish()
+    }
+
+    /// Emits the whole value as one command.
+    pub(super) fn restore(mut self, payload: &[u8]) -> Result<(), Fault> {
+        let time = self.progress.expires_at.unwrap_or(0).to_string();
+        self.command("RESTORE", &[time.as_bytes(), payload, b"REPLACE", b"ABSTTL"])
     }
 
     /// Emits the last commands.
     pub(super) fn finish(mut self) -> Result<(), Fault> {
+        self.flush_text(true)?;
         self.flush()?;
-        match self.expires_at {
-            Some(at) if self.has_begun => self.command("PEXPIREAT", &[at.to_string()]),
+        self.finish_stream()?;
+        match self.progress.expires_at {
+            Some(at) if self.progress.has_begun => self.command("PEXPIREAT", &[at.to_string()]),
             _ => Ok(()),
         }
     }
@@ -130,28 +175,44 @@ impl<'a, 'e> Script<'a, 'e> {
     }
 
     fn begin(&mut self) -> Result<(), Fault> {
-        if std::mem::replace(&mut self.has_begun, true) {
+        if std::mem::replace(&mut self.progress.has_begun, true) {
             return Ok(());
         }
         self.command::<&str>("DEL", &[])
     }
 
-    fn string(&mut self, string: &[u8]) -> Result<(), Fault> {
-        self.has_begun = true;
-        let (first, rest) = string.split_at(string.len().min(PART_BYTES));
-        match self.expires_at.take_if(|_| rest.is_empty()) {
-            Some(at) => self.command("SET", &[first, b"PXAT", at.to_string().as_bytes()])?,
-            None => self.command("SET", &[first])?,
+    /// Adds the next bytes of a string.
+    fn string(&mut self, mut bytes: &[u8]) -> Result<(), Fault> {
+        loop {
+            let text = self.progress.text.get_or_insert_default();
+            let (part, rest) = bytes.split_at(bytes.len().min(PART_BYTES - text.len()));
+            text.extend_from_slice(part);
+            if rest.is_empty() {
+                return Ok(());
+            }
+            self.flush_text(false)?;
+            bytes = rest;
         }
-        rest.chunks(PART_BYTES).try_for_each(|part| self.command("APPEND", &[part]))
+    }
+
+    fn flush_text(&mut self, is_last: bool) -> Result<(), Fault> {
+        let Some(text) = self.progress.text.take() else { return Ok(()) };
+        if std::mem::replace(&mut self.progress.has_begun, true) {
+            return self.command("APPEND", &[text]);
+        }
+        match self.progress.expires_at.take_if(|_| is_last) {
+            Some(at) => self.command("SET", &[&text[..], b"PXAT", at.to_string().as_bytes()]),
+            None => self.command("SET", &[text]),
+        }
     }
 
     fn element(&mut self, command: &'static str, words: &[&[u8]]) -> Result<(), Fault> {
         let bytes = words.iter().map(|word| word.len()).sum::<usize>();
-        if self.batch.elements == ELEMENTS || self.batch.bytes + bytes > PART_BYTES {
+        let batch = &self.progress.batch;
+        if batch.elements == ELEMENTS || batch.bytes + bytes > PART_BYTES {
             self.flush()?;
         }
-        let batch = &mut self.batch;
+        let batch = &mut self.progress.batch;
         batch.words.extend(words.iter().map(|word| word.to_vec()));
         batch.command = command;
         batch.elements += 1;
@@ -160,7 +221,7 @@ impl<'a, 'e> Script<'a, 'e> {
     }
 
     fn flush(&mut self) -> Result<(), Fault> {
-        let Batch { command, words, deadlines, .. } = std::mem::take(&mut self.batch);
+        let Batch { command, words, deadlines, .. } = std::mem::take(&mut self.progress.batch);
         if words.is_empty() {
             return Ok(());
         }
@@ -187,11 +248,11 @@ impl Sink for Script<'_, '_> {
             Piece::Field(HashField { name, value, expires_at }) => {
                 self.element("HSET", &[name, value])?;
                 if let Some(at) = expires_at {
-                    self.batch.deadlines.entry(at).or_default().push(name.to_vec());
+                    self.progress.batch.deadlines.entry(at).or_default().push(name.to_vec());
                 }
                 Ok(())
             }
-            _ => unreachable!("streams have a sink of their own"),
+            _ => unreachable!("a stream comes in parts"),
         }
     }
 
@@ -238,6 +299,11 @@ pub(super) fn is_stream(form: Form) -> bool {
     matches!(form, Form::Stream | Form::Stream2 | Form::Stream3 | Form::Stream4 | Form::Stream5)
 }
 
-fn allow(bytes: usize) -> Result<(), Fault> {
+/// A deadline that a server takes. It refuses 0, and numbers that are negative as an `i64`.
+pub(super) fn deadline(at: u64) -> u64 {
+    at.cast_signed().max(1).cast_unsigned()
+}
+
+pub(super) fn allow(bytes: usize) -> Result<(), Fault> {
     if bytes <= STRING_BYTES { Ok(()) } else { Err(Fault::Malformed) }
 }

@@ -2,7 +2,9 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use tokio::sync::mpsc;
 
 use crate::backup::temp_file::TempFile;
 use crate::s3::{Address, Bucket, Upload};
@@ -13,6 +15,8 @@ pub(super) enum Sink {
     /// A file, or without a temporary file a pipe or a device.
     File(File, Option<TempFile>),
     Object(Box<Upload>),
+    /// A task that sends the bytes on. A write blocks until it has room for them.
+    Channel(mpsc::Sender<Vec<u8>>),
 }
 
 impl Sink {
@@ -29,6 +33,11 @@ impl Sink {
         if let Self::File(file, Some(_)) = self { Some(file) } else { None }
     }
 
+    /// The folder of the file, if it has one.
+    pub(super) fn folder(&self) -> Option<PathBuf> {
+        if let Self::File(_, Some(file)) = self { Some(file.folder().to_owned()) } else { None }
+    }
+
     /// Makes the backup durable, and gives it its name.
     pub(super) fn publish(self) -> io::Result<()> {
         match self {
@@ -36,6 +45,7 @@ impl Sink {
                 temporary.map_or(Ok(()), |temporary| temporary.publish(&file))
             }
             Self::Object(upload) => upload.finish(),
+            Self::Channel(_) => Ok(()),
         }
     }
 }
@@ -45,6 +55,10 @@ impl Write for Sink {
         match self {
             Self::File(file, _) => file.write(bytes),
             Self::Object(upload) => upload.write(bytes),
+            Self::Channel(channel) => match channel.blocking_send(bytes.to_vec()) {
+                Ok(()) => Ok(bytes.len()),
+                Err(_) => Err(io::ErrorKind::BrokenPipe.into()),
+            },
         }
     }
 

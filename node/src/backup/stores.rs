@@ -3,7 +3,7 @@
 use std::io;
 
 use driftless_core::WallTime;
-use driftless_core::command::contents::{Dumped, Shared, each_index, each_key, each_shared};
+use driftless_core::command::contents::{Shared, each_index, each_part, each_shared};
 use driftless_core::store::Store;
 
 use crate::backup::Writer;
@@ -12,9 +12,8 @@ impl Writer {
     /// Adds the keys that have not ended at `now`, the time of their log. That time is `skew`
     /// milliseconds ahead of Unix time.
     pub fn put_keys(&mut self, store: &Store, now: WallTime, skew: i64) -> io::Result<()> {
-        each_key(store, now, skew, |Dumped { key, payload, expires_at }| {
-            self.key(key.keyspace.0, key.name, payload, expires_at)
-        })
+        each_part(store, now, skew, |part| self.part(part))
+            .map_err(|fault| fault.or("a large value is damaged"))
     }
 
     /// Adds the users, functions, scripts, settings and indexes. The first partition has them all.

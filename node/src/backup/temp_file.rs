@@ -32,12 +32,16 @@ impl TempFile {
         Ok((private_draft(&name)?, Some(Self { name, path })))
     }
 
+    /// The folder of the file.
+    pub(super) fn folder(&self) -> &Path {
+        self.path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
     /// Syncs the file, and gives it its name.
     pub(super) fn publish(self, file: &File) -> io::Result<()> {
         file.sync_all()?;
         fs::rename(&self.name, &self.path)?;
-        let directory = self.path.parent().filter(|directory| !directory.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+        File::open(self.folder())?.sync_all()
     }
 }
 

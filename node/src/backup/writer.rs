@@ -1,15 +1,18 @@
 //! Writing a backup.
 
+mod large;
+
 use std::fs::File;
-use std::io::{self, Write as _};
-use std::path::Path;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 
 use driftless_core::rdb::{self, Version, checksum, put_length, put_string};
+use tokio::sync::mpsc;
 
 use crate::answer::put_command;
 use crate::backup::gzip::Compressor;
 use crate::backup::marks::{DOCUMENTS, HEADER, INDEXES, Note, OWNER, end_text, opcode, put_mark};
-use crate::backup::script::{Body, Fault, Script};
+use crate::backup::script::{Body, Script};
 use crate::backup::sink::Sink;
 use crate::backup::{invalid, older, version};
 
@@ -59,6 +62,9 @@ pub struct Writer {
     has_indexes: bool,
     keyspace: Option<u8>,
     keys: u64,
+    /// The large key whose parts are coming.
+    open: Option<Box<large::OpenKey>>,
+    spool_folder: Option<PathBuf>,
 }
 
 impl Writer {
@@ -75,27 +81,29 @@ impl Writer {
         format: Format,
         taken_at_ms: u64,
     ) -> io::Result<Self> {
-        let sink = Sink::create(path, s3_endpoint)?;
-        let file = if format.compressed {
+        Self::begin(format, Sink::create(path, s3_endpoint)?, taken_at_ms)
+    }
+
+    /// Begins an RDB file whose bytes go to a channel. It needs a thread that may block.
+    pub(crate) fn for_channel(
+        channel: mpsc::Sender<Vec<u8>>,
+        taken_at_ms: u64,
+    ) -> io::Result<Self> {
+        let format = Format { form: Form::Rdb, compressed: false };
+        Self::begin(format, Sink::Channel(channel), taken_at_ms)
+    }
+
+    fn begin(
+        Format { form, compressed }: Format,
+        sink: Sink,
+        taken_at_ms: u64,
+    ) -> io::Result<Self> {
+        let spool_folder = sink.folder();
+        let file = if compressed {
             Destination::Compressed(Box::new(Compressor::new(sink)))
         } else {
             Destination::Plain(sink)
         };
-        Self::begin(format.form, file, taken_at_ms)
-    }
-
-    /// Begins an RDB file that is fetched piece by piece, with [`Writer::take_bytes`].
-    pub(crate) fn in_memory(taken_at_ms: u64) -> io::Result<Self> {
-        Self::begin(Form::Rdb, Destination::Memory, taken_at_ms)
-    }
-
-    /// The bytes since the last call.
-    pub(crate) fn take_bytes(&mut self) -> Vec<u8> {
-        self.out.sum = checksum(self.out.sum, &self.out.buffer);
-        std::mem::take(&mut self.out.buffer)
-    }
-
-    fn begin(form: Form, file: Destination, taken_at_ms: u64) -> io::Result<Self> {
         let buffer = match form {
             Form::Commands => HEADER.to_vec(),
             Form::Rdb if file.temporary().is_some() => version::header(version::LOWEST),
@@ -111,6 +119,8 @@ impl Writer {
             has_indexes: false,
             keyspace: None,
             keys: 0,
+            open: None,
+            spool_folder,
         };
         writer.note(Note::Time(taken_at_ms))?;
         Ok(writer)
@@ -135,43 +145,34 @@ impl Writer {
         payload: &[u8],
         expires_at_ms: Option<u64>,
     ) -> io::Result<()> {
-        let unreadable =
-            || invalid(format!("the value of \"{}\" has an unknown form", name.escape_ascii()));
-        let mut body = open(payload).ok_or_else(unreadable)?;
+        let unreadable = || format!("the value of \"{}\" has an unknown form", name.escape_ascii());
+        let mut body = open(payload).ok_or_else(|| invalid(unreadable()))?;
         let older;
         if let Body::Plain(rdb::Form::Stream3, stream) = body
             && !self.keeps_active_times
         {
-            older = older::without_active_times(stream).map_err(|_| unreadable())?;
+            older = older::without_active_times(stream).map_err(|_| invalid(unreadable()))?;
             body = Body::Plain(rdb::Form::Stream2, &older);
         }
-        if matches!(body, Body::Module(..)) && !std::mem::replace(&mut self.has_documents, true) {
-            self.note(DOCUMENTS)?;
-        }
-        self.select(keyspace);
-        self.keys += 1;
+        self.begin_key(keyspace, matches!(body, Body::Module(..)), expires_at_ms)?;
         self.needs = self.needs.max(version_of(body));
         let out = &mut self.out;
-        if self.form == Form::Rdb {
-            if let Some(at) = expires_at_ms {
-                out.buffer.push(opcode::EXPIRE_MS);
-                out.buffer.extend(at.to_le_bytes());
+        match (self.form, body) {
+            (Form::Commands, _) => {
+                Script::new(name, expires_at_ms, &mut |words| out.command(words))
+                    .finish_with(body)
+                    .map_err(|fault| fault.or(unreadable()))
             }
-            return put_head(&mut out.buffer, name, body).chunks(BUFFER_BYTES).try_for_each(
-                |part| {
-                    out.buffer.extend_from_slice(part);
-                    out.spill()
-                },
-            );
+            (Form::Rdb, Body::Plain(form, rest)) => {
+                out.begin_record(form.byte(), name)?;
+                out.write_all(rest)
+            }
+            (Form::Rdb, Body::Module(row, fields)) => {
+                out.begin_record(rdb::MODULE, name)?;
+                put_length(&mut out.buffer, row.id.number());
+                out.write_all(fields)
+            }
         }
-        let mut emit = |words: &[&[u8]]| {
-            put_command(&mut out.buffer, words);
-            out.spill()
-        };
-        Script::new(name, expires_at_ms, &mut emit).finish_with(body).map_err(|fault| match fault {
-            Fault::Malformed => unreadable(),
-            Fault::Io(error) => error,
-        })
     }
 
     /// Adds a library of functions.
@@ -251,13 +252,13 @@ impl Writer {
         match self.out.file {
             Destination::Plain(sink) => sink.publish()?,
             Destination::Compressed(compressor) => compressor.finish()?.publish()?,
-            Destination::Memory => (),
         }
         Ok(self.keys)
     }
 
     /// Adds the number of keys and the checksum.
-    pub(crate) fn put_end(&mut self) -> io::Result<()> {
+    fn put_end(&mut self) -> io::Result<()> {
+        assert!(self.open.is_none(), "no backup ends within a key");
         self.note(Note::Keys(self.keys))?;
         let out = &mut self.out;
         if self.form == Form::Rdb {
@@ -273,6 +274,26 @@ impl Writer {
             Form::Rdb => out.buffer.extend(sum.to_le_bytes()),
         }
         out.flush()
+    }
+
+    /// Counts a key, and writes all that precedes its record or its commands.
+    fn begin_key(
+        &mut self,
+        keyspace: u8,
+        is_module: bool,
+        expires_at: Option<u64>,
+    ) -> io::Result<()> {
+        assert!(self.open.is_none(), "the parts of a key follow each other");
+        if is_module && !std::mem::replace(&mut self.has_documents, true) {
+            self.note(DOCUMENTS)?;
+        }
+        self.select(keyspace);
+        self.keys += 1;
+        if let Some(at) = expires_at.filter(|_| self.form == Form::Rdb) {
+            self.out.buffer.push(opcode::EXPIRE_MS);
+            self.out.buffer.extend(at.to_le_bytes());
+        }
+        Ok(())
     }
 
     fn select(&mut self, keyspace: u8) {
@@ -315,23 +336,6 @@ fn version_of(body: Body<'_>) -> Version {
     }
 }
 
-/// Appends the start of a key's record in an RDB file. Returns the bytes that complete it.
-fn put_head<'b>(out: &mut Vec<u8>, name: &[u8], body: Body<'b>) -> &'b [u8] {
-    match body {
-        Body::Plain(form, rest) => {
-            out.push(form.byte());
-            put_string(out, name);
-            rest
-        }
-        Body::Module(row, fields) => {
-            out.push(rdb::MODULE);
-            put_string(out, name);
-            put_length(out, row.id.number());
-            fields
-        }
-    }
-}
-
 /// The bytes of a backup on their way to the file.
 #[derive(Debug)]
 struct Output {
@@ -345,8 +349,6 @@ struct Output {
 enum Destination {
     Plain(Sink),
     Compressed(Box<Compressor<Sink>>),
-    /// The bytes stay in the buffer.
-    Memory,
 }
 
 impl Destination {
@@ -356,20 +358,46 @@ impl Destination {
     }
 }
 
-impl Output {
-    /// Writes the buffer if it is full.
-    fn spill(&mut self) -> io::Result<()> {
-        if self.buffer.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let piece = &bytes[..bytes.len().min(BUFFER_BYTES)];
+        self.buffer.extend_from_slice(piece);
+        self.spill().map(|()| piece.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.file {
             Destination::Plain(file) => file.write_all(&self.buffer)?,
             Destination::Compressed(compressor) => compressor.write_all(&self.buffer)?,
-            Destination::Memory => return Ok(()),
         }
         self.sum = checksum(self.sum, &self.buffer);
         self.buffer.clear();
         Ok(())
+    }
+}
+
+impl Output {
+    /// Writes the start of a key's record in an RDB file.
+    fn begin_record(&mut self, type_byte: u8, name: &[u8]) -> io::Result<()> {
+        self.buffer.push(type_byte);
+        put_length(&mut self.buffer, name.len() as u64);
+        self.write_all(name)
+    }
+
+    /// Writes a command, without a copy of its long words.
+    fn command(&mut self, words: &[&[u8]]) -> io::Result<()> {
+        write!(self.buffer, "*{}\r\n", words.len())?;
+        words.iter().try_for_each(|word| self.word(word))
+    }
+
+    fn word(&mut self, word: &[u8]) -> io::Result<()> {
+        write!(self.buffer, "${}\r\n", word.len())?;
+        self.write_all(word)?;
+        self.write_all(b"\r\n")
+    }
+
+    /// Writes the buffer if it is full.
+    fn spill(&mut self) -> io::Result<()> {
+        if self.buffer.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
     }
 }

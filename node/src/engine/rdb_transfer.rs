@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use crate::answer::Answer;
 use crate::backup::{Moment, Writer};
 use crate::inbox::Inbox;
 use crate::local_client::LocalClients;
@@ -20,6 +22,8 @@ use crate::{clock, net};
 /// The client must read a piece of this size within this time.
 const PIECE_BYTES: usize = 64 << 10;
 const STALL: Duration = Duration::from_mins(1);
+/// Pieces that the writer may be ahead of the client.
+const PIECES_AHEAD: usize = 8;
 
 pub(super) async fn serve(mut socket: net::Stream, engine: Arc<Inbox>) {
     if let Err(error) = transfer(&mut socket, engine).await {
@@ -31,26 +35,49 @@ pub(super) async fn serve(mut socket: net::Stream, engine: Arc<Inbox>) {
 async fn transfer(socket: &mut net::Stream, engine: Arc<Inbox>) -> io::Result<()> {
     let mut session = LocalClients::new(vec![engine]).open_own();
     let answer = session.call(&Moment::BEGIN).await?;
-    let mut writer = Writer::in_memory(clock::wall().0)?;
-    let mut moment = match Moment::begin(answer, &mut writer) {
-        Ok(moment) => moment,
-        Err(error) => return send(socket, format!("-{error}\r\n").as_bytes()).await,
-    };
+    if let Answer::Error(text) = &answer {
+        return send(socket, format!("-{text}\r\n").as_bytes()).await;
+    }
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|error| io::Error::other(error.to_string()))?;
     let mark = format!("{:040x}", u128::from_le_bytes(random));
     send(socket, format!("$EOF:{mark}\r\n").as_bytes()).await?;
-    loop {
+    let (channel, mut pieces) = mpsc::channel(PIECES_AHEAD);
+    let begin = move || {
+        let mut writer = Writer::for_channel(channel, clock::wall().0)?;
+        Ok(Some((Moment::begin(answer, &mut writer)?, writer)))
+    };
+    let mut open = encode(begin, &mut pieces, socket).await?;
+    while let Some((mut moment, mut writer)) = open {
         let page = session.call(&Moment::NEXT).await?;
-        // A large value takes too long for the thread of the engine.
-        let encoded = spawn_blocking(move || (moment.take(page, &mut writer), moment, writer));
-        let goes_on;
-        (goes_on, moment, writer) = encoded.await.map_err(io::Error::other)?;
-        if !goes_on? {
-            writer.put_end()?;
-            return send(socket, &[writer.take_bytes(), mark.into_bytes()].concat()).await;
+        let take = move || {
+            if moment.take(page, &mut writer)? {
+                Ok(Some((moment, writer)))
+            } else {
+                writer.finish().map(|_| None)
+            }
+        };
+        open = encode(take, &mut pieces, socket).await?;
+    }
+    while let Some(piece) = pieces.recv().await {
+        send(socket, &piece).await?;
+    }
+    send(socket, mark.as_bytes()).await
+}
+
+/// Does a step of the writer on a thread that may block, and sends its pieces meanwhile.
+async fn encode<T: Send + 'static>(
+    step: impl FnOnce() -> io::Result<T> + Send + 'static,
+    pieces: &mut mpsc::Receiver<Vec<u8>>,
+    socket: &mut net::Stream,
+) -> io::Result<T> {
+    let mut step = spawn_blocking(step);
+    loop {
+        tokio::select! {
+            biased;
+            Some(piece) = pieces.recv() => send(socket, &piece).await?,
+            outcome = &mut step => return outcome.map_err(io::Error::other)?,
         }
-        send(socket, &writer.take_bytes()).await?;
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::lost_files::Repair;
 use super::{Node, config};
+use crate::backup;
 use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
 use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive_recorded, recover_recorded};
@@ -56,6 +57,7 @@ impl Node {
         shutdown: &mpsc::Sender<bool>,
     ) -> Result<(Vec<oneshot::Receiver<()>>, Recovered), NodeError> {
         let begun = Instant::now();
+        backup::spool_in(&self.settings.own.data_dir);
         let passwords = Passwords::start().map_err(NodeError::system("starting a thread"))?;
         let long_commands =
             LongCommands::start().map_err(NodeError::system("starting a thread"))?;

@@ -24,6 +24,10 @@ impl Bucket {
         match self {}
     }
 
+    pub(crate) fn uploads(self, _: &str) -> io::Result<Vec<String>> {
+        match self {}
+    }
+
     pub(crate) fn abort_uploads(self, _: &str, _: fn(&str) -> bool) -> io::Result<()> {
         match self {}
     }

@@ -32,6 +32,12 @@ impl Folder {
         self.shelf.remove_drafts(&self.prefix, is_time_and_ending)
     }
 
+    /// The name of the latest backup that was begun and never finished.
+    pub(super) fn last_draft(&self) -> io::Result<Option<String>> {
+        let names = self.shelf.drafts(&self.prefix)?.into_iter();
+        Ok(names.filter(|name| self.is_own(name)).max())
+    }
+
     /// The name for a backup of this time. Names sort as their times do.
     pub(super) fn name_at(&self, time: WallTime) -> String {
         format!("{}{}{ENDING}", self.prefix, utc(time))
@@ -40,7 +46,7 @@ impl Folder {
     /// The backups of this node, the oldest first.
     pub(super) fn backups(&self) -> io::Result<Vec<Stored>> {
         let mut files = self.shelf.list(&self.prefix)?;
-        files.retain(|file| file.name.strip_prefix(&self.prefix).is_some_and(is_time_and_ending));
+        files.retain(|file| self.is_own(&file.name));
         files.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         Ok(files)
     }
@@ -54,6 +60,10 @@ impl Folder {
         let daily: Vec<_> = by_day.rev().take(days).map(|day| &day[0]).collect();
         let older = names.iter().rev().filter(|name| *name != latest).skip(keep - 1);
         older.filter(|name| !daily.contains(name)).try_for_each(|name| self.shelf.remove(name))
+    }
+
+    fn is_own(&self, name: &str) -> bool {
+        name.strip_prefix(&self.prefix).is_some_and(is_time_and_ending)
     }
 }
 

@@ -89,15 +89,8 @@ impl Saver {
     /// Writes backups for ever. Files block, so it needs a thread of its own. The node must have
     /// recovered its ring.
     pub async fn run(mut self) {
-        match self.folder().and_then(|folder| folder.backups()) {
-            Ok(mut backups) => {
-                self.report_files(&backups);
-                if let Some(Stored { name, bytes, written_at }) = backups.pop() {
-                    self.last = Some(BackupFile { name, bytes, keys: None });
-                    self.saves.last_at = Some(written_at);
-                }
-            }
-            Err(error) => self.fail(&error),
+        if let Err(error) = self.look_back() {
+            self.fail(&error);
         }
         self.report();
         loop {
@@ -108,6 +101,26 @@ impl Saver {
                 () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
             }
             self.attempt().await;
+        }
+    }
+
+    /// Finds the backups of earlier runs. Fails if the last attempt was cut off: its draft stays
+    /// until the next attempt, so no further restart hides that.
+    fn look_back(&mut self) -> io::Result<()> {
+        let folder = self.folder()?;
+        let mut backups = folder.backups()?;
+        self.report_files(&backups);
+        if let Some(Stored { name, bytes, written_at }) = backups.pop() {
+            self.last = Some(BackupFile { name, bytes, keys: None });
+            self.saves.last_at = Some(written_at);
+        }
+        let draft = folder.last_draft().unwrap_or_else(|error| {
+            tracing::warn!(folder = %self.path.display(), %error, "cannot list unfinished backups");
+            None
+        });
+        match draft.filter(|draft| self.last.as_ref().is_none_or(|last| last.name < *draft)) {
+            Some(name) => Err(io::Error::other(format!("the node ended while it wrote {name}"))),
+            None => Ok(()),
         }
     }
 

@@ -65,11 +65,19 @@ impl Shelf {
         if let Self::Bucket(bucket, folder) = self {
             return bucket.abort_uploads(&format!("{folder}{prefix}"), is_meant);
         }
-        let is_draft = |file: &Stored| {
-            let numbered = file.name[prefix.len()..].strip_suffix(".part");
-            numbered.and_then(|it| it.rsplit_once('.')).is_some_and(|(rest, _)| is_meant(rest))
-        };
+        let is_draft = |file: &Stored| meant_name(&file.name[prefix.len()..]).is_some_and(is_meant);
         self.list(prefix)?.into_iter().filter(is_draft).try_for_each(|it| self.remove(&it.name))
+    }
+
+    /// The names that the unfinished files were to get, as far as they begin with `prefix`.
+    pub(super) fn drafts(&self, prefix: &str) -> io::Result<Vec<String>> {
+        Ok(if let Self::Bucket(bucket, folder) = self {
+            let keys = bucket.uploads(&format!("{folder}{prefix}"))?;
+            keys.iter().filter_map(|key| key.strip_prefix(folder)).map(str::to_owned).collect()
+        } else {
+            let files = self.list(prefix)?;
+            files.iter().filter_map(|file| meant_name(&file.name)).map(str::to_owned).collect()
+        })
     }
 
     /// Whether its files take space on the volume of a directory.
@@ -77,6 +85,11 @@ impl Shelf {
         let Self::Directory(path) = self else { return Ok(false) };
         Ok(fs::metadata(path)?.dev() == fs::metadata(other)?.dev())
     }
+}
+
+/// `NAME` of a file `NAME.PID.part`.
+fn meant_name(draft: &str) -> Option<&str> {
+    draft.strip_suffix(".part")?.rsplit_once('.').map(|(name, _)| name)
 }
 
 fn list_directory(path: &Path, prefix: &str) -> io::Result<Vec<Stored>> {

@@ -209,6 +209,32 @@ fn a_node_writes_backups_when_asked_and_by_schedule() {
     assert!(others.iter().all(|name| folder.join(name).exists()));
 }
 
+#[test]
+fn a_backup_that_a_crash_has_cut_off_counts_as_failed_until_the_next_one() {
+    let mut node = Cluster::start(1, &[]);
+    let folder = node.data_dir(0).with_extension("backups");
+    let restart = |node: &mut Cluster| {
+        node.kill(0);
+        node.set_arguments(0, &["--backup-dir", folder.to_str().unwrap()]);
+        node.restart(0);
+        open(node, 0)
+    };
+    check(&mut restart(&mut node), &[("SAVE", "ok")]);
+    // This is what a kill leaves of a backup before its last step.
+    let backup = files(&folder).remove(0);
+    fs::rename(&backup, backup.with_added_extension("7.part")).unwrap();
+    for _ in 0..2 {
+        let mut connection = restart(&mut node);
+        let problems = || get(node.http_address(0), "/status").json()["problems"].to_string();
+        until("status shows it", || problems().contains("the node ended while").then_some(()));
+        until("INFO shows it", || {
+            send(&mut connection, &["INFO", "persistence"]).contains("status:err").then_some(())
+        });
+    }
+    check(&mut open(&node, 0), &[("SAVE", "ok"), ("INFO persistence", "bgsave_status:ok")]);
+    assert_eq!(files(&folder).len(), 1);
+}
+
 fn check_restored(file: &Path) {
     let target = Cluster::start(1, &[]);
     let mut connection = open(&target, 0);

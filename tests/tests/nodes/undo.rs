@@ -268,7 +268,7 @@ fn an_undo_fails_if_all_flushed_keys_were_eventual() {
     send(&cluster, "SET cart 1; FLUSHALL");
     expect(undo(&cluster, &[]), 1, &["keyspace 0 is eventual", "no flushed key is found"]);
     send(&cluster, "SET cart 1; SELECT 1; SET order 1; FLUSHALL");
-    expect(undo(&cluster, &[]), 0, &["keyspace 0 is eventual", "1 of 1 keys"]);
+    expect(undo(&cluster, &[]), 3, &["keyspace 0 is eventual", "1 of 1 keys"]);
 }
 
 #[test]

@@ -34,9 +34,12 @@ fn restore(
     export.args(["export", "--until", &show(time), "--output"]).arg(&file);
     let output = export.args(nodes.iter().map(|at| cluster.data_dir(*at))).output().unwrap();
     let notes = String::from_utf8(output.stderr).unwrap();
-    if !output.status.success() {
+    if !notes.contains(" are exported to ") {
+        assert!(!output.status.success(), "{notes}");
         return Err(notes);
     }
+    let is_complete = notes.contains("no acknowledged write is missing");
+    assert_eq!(output.status.code(), Some(if is_complete { 0 } else { 3 }), "{notes}");
     let target = Cluster::start(1, &[]);
     client(&target, 0);
     let port = target.address(0).port().to_string();

@@ -12,11 +12,16 @@
 //!
 //! A group lists its pending entries, and then its consumers with the ids of their own.
 
+mod assembly;
 mod read;
 mod write;
 
+pub use assembly::{Section, StreamAssembly};
+pub use read::StreamNodes;
 pub(super) use read::read;
 pub use write::StreamWriter;
+
+use alloc::vec::Vec;
 
 use crate::rdb::Word;
 use crate::rdb::packed::Packed;
@@ -81,6 +86,33 @@ pub struct Pending {
     pub delivered_at: u64,
     /// The number of its deliveries.
     pub deliveries: u64,
+}
+
+/// A part of a stream that passes by. Parts come in the order of these kinds, except that the three
+/// kinds within a group may come group by group.
+#[derive(Clone, Copy, Debug)]
+pub enum StreamPart<'a> {
+    /// Its state.
+    State(StreamState),
+    /// A consumer group.
+    Group(ConsumerGroup<'a>),
+    /// The name of a group, and one of its consumers.
+    Consumer(&'a [u8], Consumer<'a>),
+    /// A pending entry. For a [`StreamAssembly`], ids rise within a group.
+    Pending(Holder<'a>, Pending),
+    /// The id of a pending entry once more, holder by holder. Only a [`StreamAssembly`] needs it.
+    Held(Holder<'a>, StreamId),
+    /// An entry with its names and values. Ids rise.
+    Entry(StreamId, &'a [[Vec<u8>; 2]]),
+}
+
+/// The names of those who have a pending entry.
+#[derive(Clone, Copy, Debug)]
+pub struct Holder<'a> {
+    /// The group.
+    pub group: &'a [u8],
+    /// The consumer, unless XNACK has released the entry.
+    pub consumer: Option<&'a [u8]>,
 }
 
 /// The names and values of an entry. There is at least one pair.

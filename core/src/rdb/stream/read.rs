@@ -16,12 +16,8 @@ pub(in crate::rdb) fn read<S: Sink>(
     form: Form,
     sink: &mut S,
 ) -> Result<(), S::Error> {
-    let mut entries = Entries::default();
-    for _ in 0..source.length()? {
-        let first = id_of(&source.string(sink)?)?;
-        let node = source.string(sink)?;
-        entries.read_node(first, Packed::listpack(&node)?, sink)?;
-    }
+    let mut entries = StreamNodes::default();
+    (0..source.length()?).try_for_each(|_| entries.read(source, sink))?;
     let len = source.length()?;
     let last_id = take_id(source)?;
     let mut state = StreamState { last_id, entries_added: len, ..StreamState::default() };
@@ -38,14 +34,26 @@ pub(in crate::rdb) fn read<S: Sink>(
     if form >= Form::Stream4 { skip_producers(source, sink) } else { Ok(()) }
 }
 
-/// The live entries so far.
-#[derive(Default)]
-struct Entries {
+/// Reads the nodes of a stream, one at a time.
+#[derive(Debug, Default)]
+pub struct StreamNodes {
     count: u64,
     last: StreamId,
 }
 
-impl Entries {
+impl StreamNodes {
+    /// Reads the next node, and passes its live entries to a sink.
+    pub fn read<S: Sink>(&mut self, source: &mut Source<'_>, sink: &mut S) -> Result<(), S::Error> {
+        let first = id_of(&source.string(sink)?)?;
+        let node = source.string(sink)?;
+        self.read_node(first, Packed::listpack(&node)?, sink)
+    }
+
+    /// The number of live entries so far.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
     fn read_node<S: Sink>(
         &mut self,
         first: StreamId,

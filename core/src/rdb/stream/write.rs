@@ -97,9 +97,55 @@ impl<'a> StreamWriter<'a> {
 
     /// Appends the body of the stream to `out`, and returns its form.
     pub fn finish(mut self, state: StreamState, out: &mut Vec<u8>) -> Form {
+        let mut owners = self.groups.iter().flat_map(|(_, owners, _)| owners);
+        let form = self.oldest_form(
+            state,
+            !self.groups.is_empty(),
+            owners.any(|(consumer, _)| consumer.active_at != Some(consumer.seen_at)),
+            self.groups.iter().any(|(.., released)| !released.is_empty()),
+        );
+        put_length(out, self.close_nodes());
+        self.put_entries(state, form, out);
+        put_each(out, self.groups.len(), self.groups.iter(), |out, (group, owners, released)| {
+            put_group(out, form, group, owners, released);
+        });
+        put_producers(out, form);
+        form
+    }
+
+    pub(super) fn oldest_form(
+        &self,
+        state: StreamState,
+        has_groups: bool,
+        has_active_times: bool,
+        has_released: bool,
+    ) -> Form {
+        let has_all =
+            state.entries_added == self.len && state.max_deleted_id == StreamId::default();
+        if has_released {
+            Form::Stream5
+        } else if has_active_times {
+            Form::Stream3
+        } else if has_all && !has_groups {
+            Form::Stream
+        } else {
+            Form::Stream2
+        }
+    }
+
+    /// Moves the complete nodes to `out`.
+    pub(super) fn move_nodes(&mut self, out: &mut Vec<u8>) {
+        out.append(&mut self.nodes.0);
+    }
+
+    /// Completes the last node, and returns the number of all.
+    pub(super) fn close_nodes(&mut self) -> u64 {
         self.close_node();
-        let form = self.oldest_form(state);
-        put_length(out, self.nodes.1);
+        self.nodes.1
+    }
+
+    /// Appends the nodes that have not moved, and the state.
+    pub(super) fn put_entries(&self, state: StreamState, form: Form, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.nodes.0);
         put_length(out, self.len);
         put_id(out, state.last_id);
@@ -107,30 +153,6 @@ impl<'a> StreamWriter<'a> {
             put_id(out, self.first_id.unwrap_or_default());
             put_id(out, state.max_deleted_id);
             put_length(out, state.entries_added);
-        }
-        put_each(out, self.groups.len(), self.groups.iter(), |out, (group, owners, released)| {
-            put_group(out, form, group, owners, released);
-        });
-        if form >= Form::Stream4 {
-            for number in NO_PRODUCERS {
-                put_length(out, number);
-            }
-        }
-        form
-    }
-
-    fn oldest_form(&self, state: StreamState) -> Form {
-        let mut owners = self.groups.iter().flat_map(|(_, owners, _)| owners);
-        let has_all =
-            state.entries_added == self.len && state.max_deleted_id == StreamId::default();
-        if self.groups.iter().any(|(.., released)| !released.is_empty()) {
-            Form::Stream5
-        } else if owners.any(|(consumer, _)| consumer.active_at != Some(consumer.seen_at)) {
-            Form::Stream3
-        } else if has_all && self.groups.is_empty() {
-            Form::Stream
-        } else {
-            Form::Stream2
         }
     }
 
@@ -158,27 +180,45 @@ fn put_group(
     owners: &[Owner<'_>],
     released: &[Pending],
 ) {
-    put_string(out, group.name);
-    put_id(out, group.last_id);
-    put_length(out, group.entries_read.unwrap_or(UNKNOWN));
+    put_group_head(out, group);
     let mut all: Vec<&Pending> =
         owners.iter().flat_map(|(_, pending)| pending).chain(released).collect();
     all.sort_unstable_by_key(|pending| pending.id);
-    put_each(out, all.len(), all.into_iter(), |out, pending| {
-        out.extend(bytes_of(pending.id));
-        put_u64(out, pending.delivered_at);
-        put_length(out, pending.deliveries);
-    });
+    put_each(out, all.len(), all.into_iter(), put_pending);
     put_each(out, owners.len(), owners.iter(), |out, (consumer, own)| {
-        put_string(out, consumer.name);
-        put_u64(out, consumer.seen_at);
-        if form >= Form::Stream3 {
-            put_u64(out, consumer.active_at.unwrap_or(NEVER));
-        }
+        put_consumer(out, form, consumer);
         put_each(out, own.len(), own.iter(), |out, pending| out.extend(bytes_of(pending.id)));
     });
     if form >= Form::Stream5 {
         put_each(out, released.len(), released.iter(), |out, it| out.extend(bytes_of(it.id)));
+    }
+}
+
+pub(super) fn put_group_head(out: &mut Vec<u8>, group: &ConsumerGroup<'_>) {
+    put_string(out, group.name);
+    put_id(out, group.last_id);
+    put_length(out, group.entries_read.unwrap_or(UNKNOWN));
+}
+
+pub(super) fn put_pending(out: &mut Vec<u8>, pending: &Pending) {
+    out.extend(bytes_of(pending.id));
+    put_u64(out, pending.delivered_at);
+    put_length(out, pending.deliveries);
+}
+
+pub(super) fn put_consumer(out: &mut Vec<u8>, form: Form, consumer: &Consumer<'_>) {
+    put_string(out, consumer.name);
+    put_u64(out, consumer.seen_at);
+    if form >= Form::Stream3 {
+        put_u64(out, consumer.active_at.unwrap_or(NEVER));
+    }
+}
+
+pub(super) fn put_producers(out: &mut Vec<u8>, form: Form) {
+    if form >= Form::Stream4 {
+        for number in NO_PRODUCERS {
+            put_length(out, number);
+        }
     }
 }
 
@@ -187,6 +227,6 @@ fn put_id(out: &mut Vec<u8>, id: StreamId) {
     put_length(out, id.sequence);
 }
 
-fn bytes_of(id: StreamId) -> [u8; 16] {
+pub(super) fn bytes_of(id: StreamId) -> [u8; 16] {
     (u128::from(id.millis) << 64 | u128::from(id.sequence)).to_be_bytes()
 }

@@ -20,6 +20,7 @@
 
 mod edit;
 mod id;
+mod parts;
 mod read;
 mod record;
 #[cfg(test)]
@@ -27,6 +28,7 @@ mod tests;
 
 pub use edit::StreamEdit;
 pub use id::StreamId;
+pub(crate) use parts::RecordReader;
 pub use read::{Stream, StreamEntry};
 pub use record::Word;
 pub(super) use record::{ends_with_value, is_entry, is_record, name_of, put_shifted};

@@ -20,9 +20,9 @@ pub struct StreamEntry<'a> {
     /// Its id.
     pub id: StreamId,
     /// The fields, if a shape has them. Else they stand between the values.
-    fields: Option<Parts<'a>>,
-    values: Parts<'a>,
-    ends_bare: bool,
+    pub(super) fields: Option<Parts<'a>>,
+    pub(super) values: Parts<'a>,
+    pub(super) ends_bare: bool,
 }
 
 impl<'a> StreamEntry<'a> {

@@ -359,10 +359,19 @@ pub(in crate::store) fn put_shifted(record: &[u8], shift: i64, out: &mut Vec<u8>
 
 /// The id in the index of a consumer.
 pub(super) fn owned(record: &[u8]) -> Option<StreamId> {
+    owner_and_id(record).map(|(_, id)| id)
+}
+
+/// The same, behind the number of that consumer.
+pub(super) fn owner_and_id(record: &[u8]) -> Option<(u64, StreamId)> {
     let mut parts = Parts(record);
     parts.within()?;
-    parts.number()?;
-    parts.id()
+    Some((parts.number()?, parts.id()?))
+}
+
+/// The number of the group that a record is within, and the byte behind it.
+pub(super) fn place_in_group(record: &[u8]) -> Option<(u64, u8)> {
+    Parts(record).within()
 }
 
 /// The id of an entry, its shape, and its words.

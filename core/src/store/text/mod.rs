@@ -16,6 +16,7 @@ use crate::store::Pass;
 use crate::store::content::Parts;
 pub(super) use crate::store::text::block::Block;
 use crate::store::text::block::{BLOCK, OVERHEAD, ZEROS};
+pub(super) use crate::store::text::sparse::expand_block;
 
 /// The bytes of a string.
 #[derive(Clone, Copy, Debug)]

@@ -19,7 +19,7 @@ use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
 use crate::store::content::Content;
 use crate::store::deadline::Deadline;
-use crate::store::text::block::{BLOCK, Block};
+use crate::store::text::block::{BLOCK, Block, ZEROS};
 use crate::store::text::{Blocks, Text};
 use crate::store::transfer::{Part, Record};
 use crate::store::{Exported, ITEM_COST, Store, Type, Version};
@@ -219,6 +219,26 @@ impl Blocks {
             (number, head, content)
         })
     }
+}
+
+/// Passes on the bytes that the next encoded block adds to a string of `len` bytes, with the zeros
+/// before it. `encoded` begins behind its length.
+pub(in crate::store) fn expand_block<E: From<Malformed>>(
+    encoded: &[u8],
+    len: &mut usize,
+    mut visit: impl FnMut(&[u8]) -> Result<(), E>,
+) -> Result<(), E> {
+    let mut reader = Reader::new(encoded);
+    let start = usize::from(reader.u16()?) * BLOCK;
+    let is_sparse = reader.u8()? != 0;
+    let mut block = Block::load(is_sparse, reader.rest())?;
+    if start < *len || !len.is_multiple_of(BLOCK) {
+        return Err(Malformed.into());
+    }
+    (*len..start).step_by(BLOCK).try_for_each(|_| visit(&ZEROS))?;
+    *len = start + block.len();
+    block.expand();
+    visit(block.stored().1)
 }
 
 /// A sparse block without words needs no memory.

@@ -19,6 +19,18 @@ pub(crate) struct Evictions<'a> {
     before: Vec<((String, u16), Option<Count>)>,
 }
 
+/// What the nodes have evicted meanwhile.
+#[derive(Debug)]
+pub(crate) struct Evicted {
+    pub(crate) count: u64,
+    /// Whether each node has told its part.
+    pub(crate) is_certain: bool,
+}
+
+impl Evicted {
+    pub(crate) const DOUBT: &str = "A node that could not be asked may have evicted keys.";
+}
+
 /// The keys that one process has evicted.
 #[derive(Debug)]
 struct Count {
@@ -46,16 +58,18 @@ impl<'a> Evictions<'a> {
         Self { access, before }
     }
 
-    /// The number of keys that were evicted since then.
-    pub(crate) fn finish(self) -> u64 {
-        let since = |(node, before): ((String, u16), Option<Count>)| {
-            let evicted = before.and_then(|before| before.since(self.access, &node));
-            evicted.unwrap_or_else(|| {
+    /// The keys that were evicted since then.
+    pub(crate) fn finish(self) -> Evicted {
+        let mut evicted = Evicted { count: 0, is_certain: true };
+        for (node, before) in self.before {
+            if let Some(count) = before.and_then(|before| before.since(self.access, &node)) {
+                evicted.count += count;
+            } else {
                 eprintln!("Warning: cannot tell whether {}:{} has evicted keys", node.0, node.1);
-                0
-            })
-        };
-        self.before.into_iter().map(since).sum()
+                evicted.is_certain = false;
+            }
+        }
+        evicted
     }
 }
 
@@ -77,7 +91,7 @@ impl Count {
     }
 }
 
-/// The addresses of the other nodes. Redis has none.
+/// The addresses of the other nodes that are up. Redis has none.
 fn others(connection: &mut Connection) -> io::Result<Vec<(String, u16)>> {
     connection.ask(&["HELLO", "3"])?;
     let masters = connection.ask(&["SENTINEL", "MASTERS"])?.to_json();
@@ -86,5 +100,8 @@ fn others(connection: &mut Connection) -> io::Result<Vec<(String, u16)>> {
     let address = |node: &serde_json::Value| {
         Some((node["ip"].as_str()?.to_owned(), node["port"].as_str()?.parse().ok()?))
     };
-    Ok(nodes.as_array().into_iter().flatten().filter_map(address).collect())
+    let is_up = |node: &&serde_json::Value| {
+        node["flags"].as_str().is_none_or(|flags| !flags.contains("s_down"))
+    };
+    Ok(nodes.as_array().into_iter().flatten().filter(is_up).filter_map(address).collect())
 }

@@ -28,9 +28,10 @@ use serde_json::json;
 use super::super::replay;
 use super::super::resp::{Answers, Connection};
 use super::super::secure::Link;
-use super::evictions::Evictions;
+use super::evictions::{Evicted, Evictions};
 use super::progress::{Progress, Unit};
 use super::{Cli, connect};
+use crate::app::export::INCOMPLETE;
 use crate::app::migrate::checkpoint;
 use admission::Admission;
 use large::LargeKeys;
@@ -46,7 +47,8 @@ const PING_EVERY: Duration = Duration::from_millis(500);
 
 const ONCE: &str = "the input can be read only once, so it was not checked before the load";
 
-/// Loads a file; `-` is the standard input. Fails if the file is damaged or a command fails.
+/// Loads a file; `-` is the standard input. Fails if the file is damaged or a command fails. Ends
+/// with [`INCOMPLETE`] if it has left out a key or an index, or may have.
 pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCode {
     let begun = Instant::now();
     let is_node = connection.info("server").is_ok_and(|it| it.contains_key("driftless_version"));
@@ -65,7 +67,8 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
     }
     let progress = Arc::new(Progress::new("loading", Unit::Bytes(input.bytes()), "the input"));
     let mut tally = Tally::new(Arc::clone(&progress));
-    let outcome = load(cli, connection, input, admission, &progress, &mut tally);
+    let mut losses = Vec::new();
+    let outcome = load(cli, connection, input, admission, &progress, &mut tally, &mut losses);
     progress.end();
     let (done, failed) = tally.finish();
     let mut summary = json!({"commands": done + failed, "done": done, "failed": failed});
@@ -83,10 +86,13 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
         }
     }
     // It comes last, because the summary alone reads like a complete load.
-    if let count @ 1.. = outcome.as_ref().map_or(0, skipped_keys) {
-        eprintln!("Warning: the load is incomplete. Keys that were skipped: {count}");
+    if !losses.is_empty() {
+        eprintln!("Error: the load is incomplete. {}", losses.join(" "));
     }
-    if outcome.is_ok() && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if outcome.is_err() || failed > 0 {
+        return ExitCode::FAILURE;
+    }
+    if losses.is_empty() { ExitCode::SUCCESS } else { INCOMPLETE.into() }
 }
 
 /// Does some work while the connection has no other use.
@@ -120,6 +126,7 @@ fn open_and_check(cli: &Cli, path: &Path, mut admission: Admission) -> io::Resul
     Ok(input)
 }
 
+/// Adds a sentence to `losses` for each kind of thing that it leaves out.
 fn load(
     cli: &Cli,
     mut connection: Connection,
@@ -127,6 +134,7 @@ fn load(
     admission: Admission,
     progress: &Arc<Progress>,
     tally: &mut Tally,
+    losses: &mut Vec<String>,
 ) -> io::Result<Contents> {
     let memory = connection.info("memory").unwrap_or_default();
     let evictions =
@@ -163,8 +171,11 @@ fn load(
             if tally.has_done_any() { "; the commands before that place were sent" } else { "" };
         io::Error::other(format!("{error}{sent}"))
     })?;
-    let fits = check_fit(cli, evictions, contents.keys.map(|_| large), tally);
-    indexes.map_or(Ok(()), |indexes| indexes.create(cli, tally))?;
+    let Evicted { count: evicted, is_certain } = evictions.finish();
+    let fits = check_fit(cli, evicted, contents.keys.map(|_| large), tally);
+    let lost_indexes = indexes.map_or(Ok(0), |indexes| indexes.create(cli, tally))?;
+    losses.extend(lost_of(cli, &contents, lost_indexes));
+    losses.extend((!is_certain).then(|| Evicted::DOUBT.to_owned()));
     let is_backup = is_for_node && contents.keys.is_some();
     if is_backup && connect(cli).is_ok_and(|mut it| checkpoint::is_unfinished(&mut it)) {
         eprintln!(
@@ -227,13 +238,7 @@ fn next_window(
 }
 
 /// Fails if keys were evicted. `large` are the keys of a backup or an RDB file.
-fn check_fit(
-    cli: &Cli,
-    evictions: Evictions<'_>,
-    large: Option<LargeKeys>,
-    tally: &Tally,
-) -> io::Result<()> {
-    let evicted = evictions.finish();
+fn check_fit(cli: &Cli, evicted: u64, large: Option<LargeKeys>, tally: &Tally) -> io::Result<()> {
     if let Some(large) = large.filter(|_| evicted > 0 || tally.was_full) {
         match connect(cli).and_then(|mut it| large.delete_partial(&mut it)) {
             Ok(0) => (),
@@ -265,8 +270,22 @@ fn report(contents: &Contents, summary: &mut serde_json::Value) {
     }
 }
 
-fn skipped_keys(contents: &Contents) -> u64 {
-    contents.skipped.values().filter(|it| it.first.is_some()).map(|it| it.count).sum()
+/// A sentence for each kind of thing in a file that has not reached the server.
+fn lost_of(cli: &Cli, contents: &Contents, indexes: usize) -> Vec<String> {
+    let mut losses = Vec::new();
+    if let count @ 1.. = contents.lost_keys() {
+        losses.push(format!("Keys that were skipped: {count}."));
+    }
+    if contents.is_cut {
+        losses.push("The AOF lacks its end.".to_owned());
+    }
+    if !cli.keys_only && indexes > 0 {
+        losses.push(format!("Search indexes that were left out: {indexes}."));
+    }
+    if !cli.keys_only && contents.has_unnamed_indexes() {
+        losses.push("Search indexes with unreadable names were left out.".to_owned());
+    }
+    losses
 }
 
 /// What a backup or an RDB file holds, and its age.

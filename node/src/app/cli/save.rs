@@ -28,6 +28,7 @@ use super::super::reader::{Batch, Reader, Value};
 use super::super::resp::{Answer, Connection};
 use super::Cli;
 use super::progress::{Progress, Unit};
+use crate::app::export::INCOMPLETE;
 use interruption::Interruption;
 
 /// Bytes of commands that are sent before their answers are read. Sockets have room for them.
@@ -66,13 +67,17 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
         outcome
     });
     match outcome {
-        Ok(keys) => {
+        Ok((keys, is_complete)) => {
             if as_json && !to_stdout {
                 say!("{}", json!({"keys": keys}));
             } else if !to_stdout {
                 say!("{keys} keys are saved in {}", path.display());
             }
-            ExitCode::SUCCESS
+            if is_complete {
+                return ExitCode::SUCCESS;
+            }
+            eprintln!("Error: the backup is incomplete: a warning above says what it lacks");
+            INCOMPLETE.into()
         }
         Err(error) => {
             eprintln!("Error: {}: {error}", path.display());
@@ -92,27 +97,29 @@ fn format(cli: &Cli, path: &Path) -> Format {
     Format { form, compressed: named.compressed || cli.compress }
 }
 
-/// Returns the number of keys.
+/// Returns the number of keys, and whether the backup has all functions, indexes and users.
 fn save(
     cli: &Cli,
     connection: &mut Connection,
     path: &Path,
     interruption: &Interruption,
-) -> io::Result<u64> {
+) -> io::Result<(u64, bool)> {
     let progress = Progress::new("saving", Unit::Keys, "the file");
     let endpoint = cli.s3_endpoint.as_deref();
     let now = driftless::clock::wall();
     let mut writer = Writer::create_via(endpoint, path, format(cli, path), now.0)?;
     progress.wait_for("the server or the file");
+    let mut is_complete = true;
     if !moment::save(connection, cli.eventual_only, &mut writer, &progress, interruption)? {
         scan(connection, &mut writer, &progress, interruption)?;
-        shared::save_functions(connection, &mut writer, &progress)?;
-        shared::save_indexes(connection, &mut writer, &progress)?;
-        shared::save_users_and_settings(connection, &mut writer, &progress)?;
+        is_complete &= shared::save_functions(connection, &mut writer, &progress)?;
+        is_complete &= shared::save_indexes(connection, &mut writer, &progress)?;
+        is_complete &= shared::save_users(connection, &mut writer, &progress)?;
+        shared::save_settings(connection, &mut writer, &progress)?;
     }
     progress.wait_for("the file");
     interruption.check()?;
-    writer.finish()
+    Ok((writer.finish()?, is_complete))
 }
 
 /// Saves the keys of all keyspaces with commands that any server has.

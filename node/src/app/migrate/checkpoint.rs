@@ -56,6 +56,17 @@ pub(super) struct Checkpoint {
     /// By shard, the first keys that the target lacks because they kept changing during a scan.
     #[serde(default)]
     pub(super) uncopied: BTreeMap<usize, BTreeSet<String>>,
+    #[serde(default)]
+    pub(super) lost_indexes: LostIndexes,
+}
+
+/// The search indexes of the source that the follower could not create.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LostIndexes {
+    /// Their names, as messages show them.
+    pub(super) names: BTreeSet<String>,
+    /// Whether the source may have further ones, which it has not named.
+    pub(super) has_unnamed: bool,
 }
 
 /// Commands of the stream that have failed, as they would on a replica of Redis.

@@ -42,6 +42,7 @@ use super::choose_target;
 use super::shard::Shard;
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
+use crate::app::export::INCOMPLETE;
 use crate::app::naming::ClusterFlags;
 use marker::Marker;
 use start::Start;
@@ -97,7 +98,8 @@ trait Copier {
     fn progress(&self) -> Option<String>;
 }
 
-/// Follows until the cutover, or until a write cannot be applied.
+/// Follows until the cutover, or until a write cannot be applied. A cutover that has left something
+/// out ends the process with [`INCOMPLETE`].
 pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
     let server = choose_target(&wanted.target)?;
     if wanted.source.is_none() && wanted.flags.has_tls_flag() {
@@ -107,7 +109,10 @@ pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
         wanted.source.as_ref().map(|it| Source::discover(it, &wanted.flags)).transpose()?;
     let target = &mut Target::open(&server)?;
     let Some(source) = source.as_ref().filter(|_| !wanted.finish) else {
-        return Ok(finish::run(target, source.as_ref())?);
+        if !finish::run(target, source.as_ref())? {
+            std::process::exit(INCOMPLETE.into());
+        }
+        return Ok(());
     };
     let start = Start::new(wanted, source, target)?;
     let Err(error) = start.copiers(target).and_then(|mut copiers| {

@@ -29,23 +29,26 @@ impl OldIndexes {
         &self.0
     }
 
-    /// Keeps those that are to be created, and shows the fate of each.
-    pub(super) fn plan(&mut self, replaces: bool, target: &mut Target<'_>) -> io::Result<()> {
+    /// Keeps those that are to be created, and shows the fate of each. Returns the number of those
+    /// that it leaves out for lack of rights.
+    pub(super) fn plan(&mut self, replaces: bool, target: &mut Target<'_>) -> io::Result<usize> {
         if self.0.is_empty() {
-            return Ok(());
+            return Ok(0);
         }
         let listing = target.persist(0, indexes::list)?;
         if let Listing::Forbidden(why) = &listing {
             eprintln!("Warning: the search indexes are not restored: {RIGHTS} ({why})");
-            self.0.clear();
+            return Ok(std::mem::take(&mut self.0).len());
         }
         let present = listing.into_known();
+        let mut left_out = 0;
         self.0.retain(|index| {
             let (fate, is_wanted) = match named(&present, &index.name) {
                 None => ("is to be created", true),
                 Some(Index { definition: Err(why), .. }) => {
                     let title = index.title();
                     eprintln!("Warning: {title} exists, and is not compared: {RIGHTS} ({why})");
+                    left_out += usize::from(replaces);
                     return false;
                 }
                 Some(found) if found.is_like(index) => ("is skipped: it exists", false),
@@ -55,7 +58,7 @@ impl OldIndexes {
             say!("{} {fate}", index.title());
             is_wanted
         });
-        Ok(())
+        Ok(left_out)
     }
 
     pub(super) fn skip(&mut self, why: &str) {

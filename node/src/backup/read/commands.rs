@@ -220,6 +220,7 @@ impl Commands<'_, '_> {
         let warning =
             format!("the AOF is cut, as after a crash: the rest from {begun} on is left out");
         self.reading.contents.warnings.push(warning);
+        self.reading.contents.is_cut = true;
     }
 }
 

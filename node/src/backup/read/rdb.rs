@@ -1,14 +1,15 @@
 //! Reading an RDB file: a magic word with a version, records, an end, and a checksum.
 //!
-//! One string, stream or document is in memory at a time. Other values pass element by element.
+//! One element, compressed string or document is in memory at a time. A large stream passes through
+//! a spool.
 
 use std::io::{self, Read};
 
 use driftless_core::command::types::ModuleType;
-use driftless_core::rdb::{Form, MODULE, ModuleId, Piece, Source, Version, put_payload};
+use driftless_core::rdb::{Form, MODULE, ModuleId, Piece, Sink as _, Version, put_payload};
 
-use super::frame::Framer;
 use super::{Place, Reading, commands, search_record};
+use crate::backup::frame::Framer;
 use crate::backup::marks::{Note, OWNER, opcode};
 use crate::backup::script::{
     Body, Fault, PART_BYTES, Script, Survey, decode, is_stream, module_text,
@@ -112,7 +113,7 @@ impl Rdb<'_, '_, '_> {
                 opcode::KEY_META => {
                     self.framer
                         .each(|class| class.array::<4>().and_then(|_| class.module_data()))?;
-                    self.reading.skip(place, "attachments of modules to keys".to_owned(), None)?;
+                    self.reading.skip(place, "attachments of modules to keys".to_owned())?;
                 }
                 byte => self.key(byte, expires_at.take())?,
             }
@@ -144,7 +145,7 @@ impl Rdb<'_, '_, '_> {
         let fields = self.framer.end();
         let name = id.name();
         if name != search_record::MODULE {
-            return Ok(self.reading.skip(place, format!("records of the module {name}"), None)?);
+            return Ok(self.reading.skip(place, format!("records of the module {name}"))?);
         }
         let warning = self.reading.indexes.add_record(place, id, fields)?;
         self.reading.contents.warnings.extend(warning);
@@ -177,7 +178,12 @@ impl Rdb<'_, '_, '_> {
                 self.kind_of_unreadable(id)
             }
         };
-        Ok(self.reading.skip(place, kind, self.key.as_deref())?)
+        Ok(self.reading.skip_key(
+            place,
+            kind,
+            self.key.as_deref().unwrap_or_default(),
+            expires_at,
+        )?)
     }
 
     fn value(&mut self, key: &[u8], form: Form, expires_at: Option<u64>) -> Result<(), Fault> {
@@ -189,26 +195,30 @@ impl Rdb<'_, '_, '_> {
             return bodies(framer, form, most, &mut check);
         };
         let mut emit = |words: &[&[u8]]| target.command(place, words);
+        let mut script = Script::new(key, expires_at, &mut emit);
+        if form == Form::String
+            && let Some(length) = framer.long_plain_length()?
+        {
+            framer.each_piece(length, |piece| script.take(Piece::String(piece)))?;
+            return script.finish();
+        }
         if !is_stream(form) {
-            let mut script = Script::new(key, expires_at, &mut emit);
             bodies(framer, form, most, &mut |body| script.add(form, body))?;
             return script.finish();
         }
-        bodies(framer, form, most, &mut |body| {
-            if body.len() > PART_BYTES {
-                let mut script = Script::new(key, expires_at, &mut emit);
-                return script.add(form, body).and_then(|()| script.finish());
-            }
-            // RESTORE keeps the times of consumers too.
-            check(body)?;
-            let mut payload = Vec::new();
-            put_payload(&mut payload, |out| {
-                out.extend_from_slice(body);
-                form
-            });
-            let at = expires_at.map_or(0, |at| at.cast_signed().max(1)).to_string();
-            Ok(emit(&[b"RESTORE", key, at.as_bytes(), &payload, b"REPLACE", b"ABSTTL"])?)
-        })
+        let spool = framer.spool(form)?;
+        let Some(body) = spool.in_memory().filter(|body| body.len() <= PART_BYTES) else {
+            script.add_stream(form, || spool.reader(0..spool.len()))?;
+            return script.finish();
+        };
+        // RESTORE keeps the times of consumers too.
+        check(body)?;
+        let mut payload = Vec::new();
+        put_payload(&mut payload, |out| {
+            out.extend_from_slice(body);
+            form
+        });
+        script.restore(&payload)
     }
 
     fn module_value(
@@ -268,10 +278,7 @@ impl Rdb<'_, '_, '_> {
 
     /// Reads a string. In a check, a very long one is empty.
     fn string(&mut self) -> Result<Vec<u8>, Fault> {
-        self.framer.begin(&[], self.most);
-        self.framer.string()?;
-        let Some(bytes) = self.framer.end() else { return Ok(Vec::new()) };
-        Ok(Source::new(bytes).string(&mut Survey(|_: Piece<'_>| ()))?.into_owned())
+        self.framer.owned_string(self.most)
     }
 
     fn command(&mut self, words: &[&[u8]]) -> io::Result<()> {

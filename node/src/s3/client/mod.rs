@@ -75,6 +75,11 @@ impl Bucket {
         uploads.into_iter().try_for_each(|it| self.abort_upload(&it.key, it.upload_id))
     }
 
+    /// The keys of the unfinished uploads that begin with `prefix`.
+    pub(crate) fn uploads(&self, prefix: &str) -> io::Result<Vec<String>> {
+        Ok(self.list_uploads(prefix)?.into_iter().map(|it| it.key).collect())
+    }
+
     fn abort_upload(&self, key: &str, id: String) -> io::Result<()> {
         self.call(key, |it| async move { it.folder.abort_multipart(&it.name, &id).await })
     }

@@ -199,7 +199,7 @@ fn the_cutover_refuses_a_stale_source_and_one_that_takes_writes() {
     primary.tells(&["master_replid:one", &offset, "cmdstat_incr:calls=#"]);
     Tool::start(&node, &finish).ends(false, "it still takes writes");
     primary.tells(&["master_replid:one", &offset, "cmdstat_get:calls=#"]);
-    Tool::start(&node, &finish).ends(true, skipped);
+    Tool::start(&node, &finish).ends(false, skipped);
     follower.ends(true, "");
 }
 

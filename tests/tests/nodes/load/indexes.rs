@@ -85,8 +85,9 @@ fn the_indexes_of_a_backup_do_not_count_as_a_keyspace() {
         assert!(source.cli(&["--save", path]).1);
         target.ask("flushall");
         let (said, is_loaded) = target.cli(&["-n", "5", "--load", path]);
-        assert!(is_loaded && said.contains("only keyspace 0 has indexes"), "{name}: {said}");
+        assert!(!is_loaded && said.contains("only keyspace 0 has indexes"), "{name}: {said}");
         assert_eq!(target.ask("-n 5 get three"), "3");
+        assert!(target.cli(&["-n", "5", "--load", path, "--keys-only"]).1);
     }
 }
 
@@ -97,7 +98,7 @@ fn a_server_without_search_gets_only_the_keys() {
     load.args(["cli", "-p", target.address.trim_start_matches("127.0.0.1:"), "--load"]);
     let output = load.arg(file(SAMPLE)).output().expect("it runs");
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    assert_eq!(output.status.code(), Some(3), "{said}");
     assert!(said.contains("leaves out the index \"parts\": the server has no search"), "{said}");
     assert_eq!(target.node.ask("exists part:1 part:2 plain"), "3");
 }
@@ -161,8 +162,8 @@ fn an_rdb_file_of_redis_gives_the_indexes_that_are_certain_and_names_the_others(
         [&[2, 3], &before[..], &one[2..], &behind[..]].concat()
     });
     let path = node.write("dump.rdb", &three);
-    node.load(&path, true, "leaves out the index \"first\": its record in the RDB file cannot");
-    node.load(&path, true, "leaves out the index \"third\"");
+    node.load_in_part(&path, "leaves out the index \"first\": its record in the RDB file cannot");
+    node.load_in_part(&path, "leaves out the index \"third\"");
     assert_eq!(node.ask("ft._list"), "parts");
     assert_eq!(node.ask(PARTS_QUERY), PARTS_FOUND);
     let definition = "create_arguments parts ON JSON PREFIX 1 part: SCORE 1 SCHEMA \
@@ -170,6 +171,12 @@ fn an_rdb_file_of_redis_gives_the_indexes_that_are_certain_and_names_the_others(
         $.shape AS shape VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
     let info = node.ask("ft.info parts");
     assert!(info.ends_with(definition), "{info}");
+    node.ask("ft.create first schema t tag");
+    node.load_in_part(&path, "Search indexes that were left out: 1.");
+    node.ask("ft.create third schema t tag");
+    node.load(&path, true, "");
+    let unnamed = node.write("dump.rdb", &changed_sample(|one| [&[2, 2], &one[2..]].concat()));
+    node.load_in_part(&unnamed, "with unreadable names were left out");
 }
 
 #[test]
@@ -192,7 +199,7 @@ fn an_aof_leaves_the_indexes_of_its_end() {
         "FLUSHDB",
     ]);
     let warning = "leaves out the index \"places\": The field type GEO is not supported";
-    node.load(&node.write("appendonly.aof", &aof), true, warning);
+    node.load_in_part(&node.write("appendonly.aof", &aof), warning);
     assert_eq!(node.ask("ft._list"), "books");
     assert_eq!(node.ask(QUERY), FOUND);
 }
@@ -223,6 +230,48 @@ fn a_follower_takes_indexes_from_the_snapshot_and_the_stream() {
     follower.says("leaves out FT.ALIASADD \"novels\"");
     send(&["FLUSHALL", "FT.CREATE last SCHEMA t TAG"]);
     wait_for(&node, "ft._list", "last");
+}
+
+#[test]
+fn a_cutover_fails_while_the_target_lacks_an_index_of_the_source() {
+    let primary = Primary::start();
+    let node = Node::start();
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let sample = fs::read(file(SAMPLE)).expect("it is there");
+    let stream = arrays(&[
+        "FT._CREATEIFNX places SCHEMA at GEO",
+        "FT._CREATEIFNX dropped SCHEMA at GEO",
+        "FT._DROPINDEXIFX dropped",
+        "SET last 1",
+    ]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&sample), &stream]);
+    wait_for(&node, "get last", "1");
+    let finish = || Tool::start(&node, &["follow", "--finish"]);
+    finish().ends(false, "the target lacks the index \"places\"");
+    // The checkpoint would end in a few seconds.
+    node.ask("persist driftless:follow");
+    assert_eq!(node.ask("ft.create places schema at tag"), "OK");
+    finish().ends(true, "The migration is finished");
+}
+
+#[test]
+fn a_scanned_backup_is_incomplete_without_an_index_or_the_users() {
+    let source = Hosted::start(&[]);
+    let path = source.node.write("backup", b"");
+    let refusal = || b"-NOPERM no\r\n".to_vec();
+    let none = b"$26\r\nsearch_number_of_indexes:0\r\n".to_vec();
+    for (replies, code) in [
+        (vec![("FT._LIST", arrays(&["books"])), ("FT.INFO books", info_of_redis("GEO"))], 3),
+        (vec![("ACL LIST", refusal())], 3),
+        (vec![("FT._LIST", refusal())], 3),
+        (vec![("FT._LIST", refusal()), ("INFO modules", none)], 0),
+    ] {
+        source.filter().replies = replies;
+        let mut save = Command::new(binary());
+        save.args(["cli", "-p", source.address.trim_start_matches("127.0.0.1:"), "--save"]);
+        let output = save.arg(&path).output().expect("it runs");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
 }
 
 #[test]
@@ -302,10 +351,10 @@ fn a_restore_skips_the_indexes_that_its_user_may_not_read() {
     node.ask(&format!("acl setuser ann on >secret {rights}"));
     let words = ["restore", "--last-flush", "--replace", "--user=ann", "-a", "secret"];
     let restore = || run(&node.0, &words, "y\n");
-    expect(restore(), 0, &["1 of 1 keys", "are not restored: that needs the rights +ft._list"]);
+    expect(restore(), 3, &["1 of 1 keys", "are not restored: that needs the rights +ft._list"]);
     node.ask("acl setuser ann +ft._list");
     expect(restore(), 0, &["and 1 index?", "the index \"books\" is restored"]);
-    expect(restore(), 0, &["exists, and is not compared: that needs the rights"]);
+    expect(restore(), 3, &["exists, and is not compared: that needs the rights"]);
     node.ask("acl setuser ann +ft.info");
     expect(restore(), 0, &["the index \"books\" is skipped: it exists\n"]);
     assert_eq!(node.ask(QUERY), FOUND);

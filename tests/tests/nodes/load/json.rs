@@ -41,10 +41,10 @@ fn a_load_takes_documents_and_names_what_it_leaves_out() {
     let node = Node::start();
     node.load(&node.write("dump.rdb", &rdb(3, "{\"n\":")), false, "damaged, in the key \"order\"");
     let later = node.write("dump.rdb", &rdb(4, ORDER));
-    node.load(&later, true, "Skipped keys of the module type ReJSON-RL in encoding 4: 1");
-    node.load(&later, true, "`driftless follow --scan` copies such keys");
+    node.load_in_part(&later, "Skipped keys of the module type ReJSON-RL in encoding 4: 1");
+    node.load_in_part(&later, "`driftless follow --scan` copies such keys");
     assert_eq!(node.ask("dbsize"), "0");
-    node.load(&node.write("dump.rdb", &rdb(3, ORDER)), true, INDEX);
+    node.load_in_part(&node.write("dump.rdb", &rdb(3, ORDER)), INDEX);
     assert_eq!(node.ask("json.get order"), ORDER);
     assert_eq!(node.ask("pexpiretime order"), "4000000000000");
 }
@@ -126,7 +126,7 @@ fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
     wait_for(&node, "json.mget one two .", "{\"a\":1} [2]");
     follower.says(INDEX);
     follower.says("skipped JSON.TOGGLE \"absent\" in keyspace 0, as a replica does");
-    Tool::start(&node, &["follow", "--finish"]).ends(true, "");
+    Tool::start(&node, &["follow", "--finish"]).ends(false, "lacks the index \"orders\"");
     assert_eq!(node.ask("json.get order"), r#"{"n":3,"items":["b","c"]}"#);
     assert_eq!(node.ask("pexpiretime order"), "4000000000000");
 }
@@ -136,7 +136,7 @@ fn a_scan_follows_the_changes_of_documents() {
     let source = Node::start();
     let node = Node::start();
     source.ask("config set notify-keyspace-events EA");
-    source.load(&source.write("dump.rdb", &rdb(3, ORDER)), true, "");
+    source.load_in_part(&source.write("dump.rdb", &rdb(3, ORDER)), INDEX);
     let follower = Tool::start(&node, &["follow", "--scan", &source.0.url(0)]);
     follower.says("has scanned");
     assert_eq!(node.ask("json.get order"), ORDER);
@@ -149,7 +149,7 @@ fn a_scan_follows_the_changes_of_documents() {
 fn scans_read_documents_of_a_later_encoding_as_text() {
     let source = Hosted::start(&[]);
     let node = Node::start();
-    source.node.load(&node.write("dump.rdb", &rdb(3, ORDER)), true, "");
+    source.node.load_in_part(&node.write("dump.rdb", &rdb(3, ORDER)), INDEX);
     let mut payload = vec![MODULE];
     put_length(&mut payload, ModuleId::new("ReJSON-RL", 4).number());
     payload.extend(b"\x05\x03???\0\x0E\0");

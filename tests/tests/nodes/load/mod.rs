@@ -7,6 +7,7 @@ mod gentle;
 mod hosted;
 mod indexes;
 pub(crate) mod json;
+mod large;
 mod s3;
 mod whole;
 
@@ -41,12 +42,18 @@ impl Node {
     }
 
     fn cli_reading(&self, input: Stdio, arguments: &[&str]) -> (String, bool) {
+        let (said, code) = self.run(input, arguments);
+        (said, code == Some(0))
+    }
+
+    /// All output of the client, and its exit code.
+    fn run(&self, input: Stdio, arguments: &[&str]) -> (String, Option<i32>) {
         let mut client = Command::new(binary());
         client.stdin(input);
         client.args(["cli", "-p", &self.0.address(0).port().to_string()]).args(arguments);
         let output = client.output().expect("the client starts and ends");
         let said = [output.stdout, output.stderr].concat();
-        (String::from_utf8_lossy(&said).into_owned(), output.status.success())
+        (String::from_utf8_lossy(&said).into_owned(), output.status.code())
     }
 
     fn ask(&self, line: &str) -> String {
@@ -57,6 +64,12 @@ impl Node {
     fn load(&self, path: &Path, succeeds: bool, says: &str) {
         let (said, well) = self.cli(&["--load", &path.to_string_lossy()]);
         assert!(well == succeeds && said.contains(says), "{}: {said}", path.display());
+    }
+
+    /// Loads all of a file but what the client names.
+    fn load_in_part(&self, path: &Path, says: &str) {
+        let (said, code) = self.run(Stdio::null(), &["--load", &path.to_string_lossy()]);
+        assert!(code == Some(3) && said.contains(says), "{}: {said}", path.display());
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> PathBuf {
@@ -116,13 +129,13 @@ fn rdb_files_of_redis_and_valkey_load() {
     for said in [
         "Skipped keys of the module type vectorset: 1",
         "\": keys of the module type vectorset are not supported",
-        "Warning: the load is incomplete. Keys that were skipped: ",
+        "Error: the load is incomplete. Keys that were skipped: ",
     ] {
-        node.load(&file("redis-8.8.rdb"), true, said);
+        node.load_in_part(&file("redis-8.8.rdb"), said);
     }
     for name in ["redis-6.2.rdb", "redis-8.8.rdb", "valkey-9.1.rdb"] {
         node.ask("flushall");
-        node.load(&file(name), true, "Keys: 10.");
+        node.load(&file(name), name != "redis-8.8.rdb", "Keys: 10.");
         for (question, answer) in [
             ("pexpiretime text", "4000000000000"),
             ("get number", "-70000"),
@@ -143,6 +156,18 @@ fn rdb_files_of_redis_and_valkey_load() {
 }
 
 #[test]
+fn a_skipped_key_is_no_loss_once_it_has_expired() {
+    let node = Node::start();
+    // A value of an unknown module, without fields.
+    let rdb = |at: u64| {
+        let value = b"\x07\x01k\x81\0\0\0\0\0\0\x04\0\0\xff\0\0\0\0\0\0\0\0";
+        node.write("dump.rdb", &[b"REDIS0009\xfc", &at.to_le_bytes()[..], value].concat())
+    };
+    node.load(&rdb(1_000), true, "skips \"k\"");
+    node.load_in_part(&rdb(4_000_000_000_000), "Keys that were skipped: 1.");
+}
+
+#[test]
 fn an_aof_loads_with_its_base_and_without_its_cut_tail() {
     let node = Node::start();
     node.write("base.rdb", &fs::read(file("redis-6.2.rdb")).expect("it is there"));
@@ -160,7 +185,7 @@ fn an_aof_loads_with_its_base_and_without_its_cut_tail() {
     ]);
     node.write("incr.aof", &[b"#TS:1\r\n", &commands[..], b"*1\r\n$4\r\nEX"].concat());
     let manifest = b"file base.rdb seq 1 type b\nfile incr.aof seq 1 type i\n";
-    node.load(&node.write("aof.manifest", manifest), true, "the AOF is cut");
+    node.load_in_part(&node.write("aof.manifest", manifest), "the AOF is cut");
     assert_eq!(node.ask("pexpiretime renewed"), "4000000000000");
     assert_eq!(node.ask("pexpiretime text"), "4000000000000");
     assert_eq!(node.ask("exists ended half"), "0");

@@ -17,7 +17,7 @@ fn save(node: &Node, name: &str) -> std::path::PathBuf {
 }
 
 /// All that a node sends until it closes the connection.
-fn exchange(node: &Node, lines: &[&str]) -> Vec<u8> {
+pub(super) fn exchange(node: &Node, lines: &[&str]) -> Vec<u8> {
     let mut link = TcpStream::connect(node.0.address(0)).unwrap();
     let mut bytes = Vec::new();
     link.write_all(&arrays(lines)).unwrap();

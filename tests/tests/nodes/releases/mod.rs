@@ -170,7 +170,8 @@ fn an_export_names_the_partitions_that_are_damaged_or_missing() {
     assert!(left.lines().all(|line| KEYS.contains(line)), "{left}");
     assert!((1..KEYS.lines().count()).contains(&left.lines().count()), "{left}");
 
-    let (_, cluster) = export(&unpacked.0, &["node1", "node2"], 0);
+    let (said, cluster) = export(&unpacked.0, &["node1", "node2"], 3);
+    assert!(said.contains("0 are missing or damaged and 1 may lack writes"), "{said}");
     assert_eq!(keys(&cluster, 0), KEYS);
 }
 
@@ -198,11 +199,11 @@ fn an_export_takes_the_newest_copy_and_merges_eventual_ones() {
     write(&cluster, 0, 1, &["SADD", "s", "one"]);
     cluster.kill(0);
 
-    let (said, loaded) = export(&folder, &["node1", "node2"], 0);
+    let (said, loaded) = export(&folder, &["node1", "node2"], 3);
     assert_eq!(keys(&loaded, 0), "0 a: string \"new\"\n1 s: set \"all\", \"one\", \"two\"\n");
     assert!(said.contains("eventual keyspaces) may lack writes"), "{said}");
     assert!(!said.contains("and the users"), "two of three copies are enough:\n{said}");
-    let (said, alone) = export(&folder, &["node3"], 0);
+    let (said, alone) = export(&folder, &["node3"], 3);
     assert!(said.contains("without an intact copy of nodes 1, 2"), "{said}");
     assert!(keys(&alone, 0).starts_with("0 a: string \"new\"\n"));
 }

@@ -35,32 +35,34 @@ impl Indexes {
         })
     }
 
-    pub(super) fn create(&self, cli: &Cli, tally: &mut Tally) -> io::Result<()> {
+    /// Returns the number of indexes that it leaves out. One that cannot be read is not among them
+    /// if the server has an index of its name, which someone has created by hand.
+    pub(super) fn create(&self, cli: &Cli, tally: &mut Tally) -> io::Result<usize> {
         if cli.keyspace > 0 {
-            self.leave_out("only keyspace 0 has indexes");
-            return Ok(());
+            return Ok(self.leave_out("only keyspace 0 has indexes"));
         }
         let connection = &mut connect(cli)?;
         let listing = indexes::list(connection)?;
         if matches!(listing, Listing::Absent) {
-            self.leave_out("the server has no search");
-            return Ok(());
+            return Ok(self.leave_out("the server has no search"));
         }
-        let kept = if cli.keys_only { listing.into_known() } else { Vec::new() };
-        for index in self.usable().filter(|index| indexes::named(&kept, &index.name).is_none()) {
+        let present = listing.into_known();
+        let is_new = |index: &&Index| indexes::named(&present, &index.name).is_none();
+        for index in self.usable().filter(|index| !cli.keys_only || is_new(index)) {
             let answer = match indexes::create(connection, index) {
                 Ok(()) => Answer::Null,
                 Err(error) => Answer::Error(format!("the index is not created: {error}")),
             };
             tally.take_one(self.place, &index.name, answer)?;
         }
-        Ok(())
+        Ok(self.all.iter().filter(is_new).filter(|index| index.definition.is_err()).count())
     }
 
-    fn leave_out(&self, why: &str) {
+    fn leave_out(&self, why: &str) -> usize {
         for index in self.usable() {
             eprintln!("Warning: leaves out {}: {why}", index.title());
         }
+        self.all.len()
     }
 
     fn usable(&self) -> impl Iterator<Item = &Index> {

@@ -134,7 +134,9 @@ impl Built {
             (b"XADD", _) => ("XLEN", length + 1),
             (b"XDEL", _) => ("XLEN", length.checked_sub(rest.len())?),
             (b"XTRIM", [_, count]) => ("XLEN", replay::number(count)?),
-            (b"DEL", []) | (b"HPEXPIREAT" | b"XGROUP" | b"XCLAIM" | b"XNACK", _) => return Some(()),
+            (b"DEL", []) | (b"HPEXPIREAT" | b"XGROUP" | b"XCLAIM" | b"XNACK" | b"XSETID", _) => {
+                return Some(());
+            }
             _ => return None,
         };
         self.parts += 1;

@@ -12,73 +12,83 @@ use crate::app::cli::progress::Progress;
 use crate::app::indexes::{self, Listing};
 use crate::app::resp::{Answer, Connection};
 
-/// Saves the libraries of functions.
+/// Saves the libraries of functions. Returns false if it may not read them.
 pub(super) fn save_functions(
     connection: &mut Connection,
     writer: &mut Writer,
     progress: &Progress,
-) -> io::Result<()> {
+) -> io::Result<bool> {
     let command = ["FUNCTION", "LIST", "WITHCODE"];
     let Some(answer) = ask(connection, &command, "functions", writer, progress)? else {
-        return Ok(());
+        return Ok(false);
     };
     let Answer::Array(libraries) = answer else { return Err(unexpected()) };
-    libraries.iter().try_for_each(|library| {
+    for library in &libraries {
         let code = match library {
             Answer::Array(fields) => fields.last(),
             Answer::Map(fields) => fields.last().map(|(_, value)| value),
             _ => None,
         };
         let Some(Answer::Bulk(code)) = code else { return Err(unexpected()) };
-        writer.library(code)
-    })
+        writer.library(code)?;
+    }
+    Ok(true)
 }
 
 /// Saves the definitions of the search indexes, and names those that a load could not create.
+/// Returns whether it has saved all.
 pub(super) fn save_indexes(
     connection: &mut Connection,
     writer: &mut Writer,
     progress: &Progress,
-) -> io::Result<()> {
+) -> io::Result<bool> {
     let listing = patiently(|| indexes::list(connection))?;
     if let Listing::Forbidden(why) = &listing {
-        return note_forbidden("search indexes", why, writer, progress);
+        return note_forbidden("search indexes", why, writer, progress).map(|()| false);
     }
-    for index in listing.into_known() {
+    let all = listing.into_known();
+    for index in &all {
         index.command().map_or(Ok(()), |command| writer.index(&command[1..]))?;
         if let Some(warning) = index.warning() {
             progress.say(&format!("Warning: {warning}"));
             writer.remark(&format!("the backup {warning}"))?;
         }
     }
-    Ok(())
+    Ok(all.iter().all(|index| index.definition.is_ok()))
 }
 
-/// Saves the users and the settings.
-pub(super) fn save_users_and_settings(
+/// Saves the users. Returns false if it may not read them.
+pub(super) fn save_users(
     connection: &mut Connection,
     writer: &mut Writer,
     progress: &Progress,
-) -> io::Result<()> {
-    let mut list = |command: &[&str], what| {
-        let answer = ask(connection, command, what, writer, progress)?;
-        answer.map_or(Some(Vec::new()), elements).ok_or_else(unexpected)
+) -> io::Result<bool> {
+    let Some(users) = ask(connection, &["ACL", "LIST"], "users", writer, progress)? else {
+        return Ok(false);
     };
-    let users = list(&["ACL", "LIST"], "users")?;
-    let settings = list(&["CONFIG", "GET", EVENTS], "settings")?;
-    for line in &users {
+    for line in &elements(users).ok_or_else(unexpected)? {
         let words: Vec<&[u8]> = line.splitn(3, |byte| *byte == b' ').collect();
         let [b"user", name, rules] = words[..] else { return Err(unexpected()) };
         writer.user(name, rules)?;
     }
-    match &settings[..] {
+    Ok(true)
+}
+
+/// Saves the settings.
+pub(super) fn save_settings(
+    connection: &mut Connection,
+    writer: &mut Writer,
+    progress: &Progress,
+) -> io::Result<()> {
+    let answer = ask(connection, &["CONFIG", "GET", EVENTS], "settings", writer, progress)?;
+    match &answer.map_or(Some(Vec::new()), elements).ok_or_else(unexpected)?[..] {
         [_, value] if !value.is_empty() => writer.setting(EVENTS, value),
         _ => Ok(()),
     }
 }
 
-/// The answer to a command; `None` if the server lacks the command, or the user may not run it. The
-/// backup then says what it lacks.
+/// The answer to a command, which is an empty list if the server lacks the command. `None` if the
+/// user may not run it. The backup then says what it lacks.
 fn ask(
     connection: &mut Connection,
     command: &[&str],
@@ -87,7 +97,9 @@ fn ask(
     progress: &Progress,
 ) -> io::Result<Option<Answer>> {
     match connection.call(command)? {
-        Answer::Error(text) if text.starts_with("ERR unknown") => Ok(None),
+        Answer::Error(text) if text.starts_with("ERR unknown") => {
+            Ok(Some(Answer::Array(Vec::new())))
+        }
         Answer::Error(text) if text.starts_with("NOPERM") => {
             note_forbidden(what, &text, writer, progress).map(|()| None)
         }

@@ -60,6 +60,8 @@ struct Snapshot {
     input: Input,
     keys: u64,
     indexes: Vec<Index>,
+    /// Whether it may have further indexes.
+    has_unnamed: bool,
     /// Where the stream goes on.
     end: Position,
 }
@@ -174,7 +176,7 @@ impl Applier {
         target: &mut Target,
     ) -> io::Result<()> {
         let mut input = Input::of_file(file)?;
-        let Survey { keys, stream_keyspace: keyspace, indexes } =
+        let Survey { keys, stream_keyspace: keyspace, indexes, has_unnamed } =
             survey(&mut input, &self.shard).map_err(|error| self.shard.blame(&error))?;
         if self.beginning == Beginning::Resumed {
             let Checkpoint { source: followed, .. } = target.checkpoint();
@@ -187,13 +189,13 @@ impl Applier {
             Marker::check_only_copies(target, NEW_SNAPSHOT)?;
         }
         let end = Position { id, offset, keyspace };
-        self.checked = Some(Snapshot { input, keys, indexes, end });
+        self.checked = Some(Snapshot { input, keys, indexes, has_unnamed, end });
         Ok(())
     }
 
     /// Replaces the keys of the shard.
     fn load(&mut self, snapshot: Snapshot, target: &mut Target) -> io::Result<()> {
-        let Snapshot { mut input, keys, indexes, end } = snapshot;
+        let Snapshot { mut input, keys, indexes, has_unnamed, end } = snapshot;
         say!("{}: loads a snapshot of {keys} keys", self.shard.address());
         self.reached = None;
         self.keyspace = 0;
@@ -212,6 +214,7 @@ impl Applier {
         input.load(&mut Loading(self, target), &|bytes| progress.advance(bytes))?;
         self.commit(target)?;
         indexes::put_all(&indexes, target)?;
+        target.note_indexes(|lost| lost.has_unnamed |= has_unnamed)?;
         self.reached = Some((end.id, end.offset));
         self.keyspace = end.keyspace;
         self.commit(target)
@@ -343,7 +346,7 @@ fn survey(input: &mut Input, shard: &Shard) -> io::Result<Survey> {
         progress.say(&format!("Warning: {kind} are left out"));
     }
     let keys = contents.keys.ok_or_else(|| io::Error::other("the snapshot is no RDB file"))?;
-    Ok(Survey { keys, ..survey })
+    Ok(Survey { keys, has_unnamed: !has_all_names && contents.has_unnamed_indexes(), ..survey })
 }
 
 /// What a snapshot holds.
@@ -353,6 +356,8 @@ struct Survey {
     /// The database in which the stream begins.
     stream_keyspace: u64,
     indexes: Vec<Index>,
+    /// Whether it may have further indexes.
+    has_unnamed: bool,
 }
 
 impl backup::Target for Survey {

@@ -12,10 +12,9 @@ use std::io;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::RESYNC;
 use super::marker::Marker;
-use super::scan;
 use super::target::Target;
+use super::{RESYNC, indexes, scan};
 use crate::app::migrate::activity::Activity;
 use crate::app::migrate::checkpoint::{Checkpoint, KEY};
 use crate::app::migrate::shard::Shard;
@@ -30,7 +29,9 @@ const LINGER_S: &str = "10";
 const STILL_WRITTEN: &str = "it still takes writes: stop its writers, and run --finish again";
 const WITHOUT: &str = "run --finish without a source to do without them";
 
-pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<()> {
+/// Returns false if the target lacks a write or an index of the source. The cutover is done all
+/// the same.
+pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<bool> {
     let Some(old) = target.look()? else {
         let hint = match Marker::read(target)? {
             Marker::None => "",
@@ -66,11 +67,13 @@ pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<()
         Marker::None.set(target)?;
     }
     target.retry(|it| it.ask_all([&["SELECT", "0"][..], &["EXPIRE", KEY, LINGER_S]]))?;
-    if let Some(skipped) = target.checkpoint().skipped.summary() {
-        eprintln!("Warning: {skipped}");
-    }
+    let mut losses = indexes::losses(target)?;
+    losses.extend(target.checkpoint().skipped.summary());
     say!("The migration is finished: clients can switch to the target.{evicted}");
-    Ok(())
+    for loss in &losses {
+        eprintln!("Error: the copy is incomplete: {loss}");
+    }
+    Ok(losses.is_empty())
 }
 
 fn with_source(target: &mut Target, source: &Source, old: &Checkpoint) -> io::Result<()> {

@@ -1,7 +1,8 @@
 //! Gives the target the search indexes of the source.
 //!
 //! These commands cannot be part of a transaction, so each step can be repeated. An index that the
-//! target refuses is named, and the keys are followed all the same.
+//! target refuses is named, and the keys are followed all the same. The checkpoint remembers it, so
+//! that the cutover does not end as a success.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,6 +11,7 @@ use driftless::indexes::{Change, Index, shown};
 
 use super::target::Target;
 use crate::app::indexes::{self, Listing, named};
+use crate::app::migrate::checkpoint::LostIndexes;
 use crate::app::migrate::is_transient;
 use crate::app::migrate::shard::Shard;
 use crate::app::resp::Connection;
@@ -59,6 +61,11 @@ pub(super) fn put_all(wanted: &[Index], target: &mut Target) -> io::Result<()> {
 
 /// Drops all indexes with other names. So one that is left out can be made by hand.
 pub(super) fn keep_only(wanted: &[Index], target: &mut Target) -> io::Result<()> {
+    let names: BTreeSet<_> = wanted.iter().map(|index| shown(&index.name)).collect();
+    target.note_indexes(|lost| {
+        lost.names.retain(|name| names.contains(name));
+        lost.has_unnamed = false;
+    })?;
     let mut present = target.retry(indexes::list)?.into_known();
     present.retain(|index| named(wanted, &index.name).is_none());
     present.iter().try_for_each(|index| remove(&index.name, false, target))
@@ -75,6 +82,7 @@ pub(super) fn mirror(listing: Listing, target: &mut Target) -> io::Result<()> {
         }
         Listing::Forbidden(why) => {
             target.warnings.show(format!("leaves out any search indexes: {why}"));
+            target.note_indexes(|lost| lost.has_unnamed = true)?;
         }
         Listing::Absent => (),
     }
@@ -98,18 +106,35 @@ pub(super) fn complete(found: &mut Vec<Index>, shard: &Shard) -> bool {
     true
 }
 
+/// A sentence for each index of the source that the target lacks. One of the same name counts as
+/// its copy, because it was made by hand.
+pub(super) fn losses(target: &mut Target) -> io::Result<Vec<String>> {
+    let LostIndexes { mut names, has_unnamed } = target.checkpoint().lost_indexes.clone();
+    if !names.is_empty() {
+        for index in target.retry(indexes::list)?.into_known() {
+            names.remove(&shown(&index.name));
+        }
+    }
+    let named = names.iter().map(|name| format!("the target lacks the index \"{name}\""));
+    let unnamed = "the source may have search indexes that it has not named to the follower";
+    Ok(named.chain(has_unnamed.then(|| unnamed.to_owned())).collect())
+}
+
 fn put(index: &Index, target: &mut Target) -> io::Result<()> {
     let refusal = attempt(target, |connection| indexes::replace(connection, index))?;
     let refused = refusal.err().and_then(|why| Index::left_out(&index.name, &why).warning());
-    if let Some(warning) = refused.or_else(|| index.warning()) {
-        target.warnings.show(warning);
-    }
+    let Some(warning) = refused.or_else(|| index.warning()) else {
+        return target.note_indexes(|lost| _ = lost.names.remove(&shown(&index.name)));
+    };
+    target.note_indexes(|lost| _ = lost.names.insert(shown(&index.name)))?;
+    target.warnings.show(warning);
     Ok(())
 }
 
 fn remove(name: &[u8], deletes_keys: bool, target: &mut Target) -> io::Result<()> {
     let outcome = attempt(target, |connection| indexes::remove(connection, name, deletes_keys))?;
     let name = shown(name);
+    target.note_indexes(|lost| _ = lost.names.remove(&name))?;
     let warning = match outcome {
         Err(why) => format!("cannot drop the index \"{name}\": {why}"),
         Ok(false) if deletes_keys => {

@@ -10,7 +10,7 @@ use super::RESYNC;
 use super::indexes::Warnings;
 use super::nodes::Nodes;
 use super::write::{Write, cannot_apply, describe, is_skipped_by_replicas};
-use crate::app::migrate::checkpoint::{Checkpoint, KEY, Position, is_temporary};
+use crate::app::migrate::checkpoint::{Checkpoint, KEY, LostIndexes, Position, is_temporary};
 use crate::app::migrate::{RETRY, Server, is_transient};
 use crate::app::replay::{self, Words};
 use crate::app::resp::{Answer, Connection, unexpected};
@@ -159,6 +159,21 @@ impl Target {
     /// Notes the keys of a shard that the target lacks, with the next commit.
     pub(super) fn note_uncopied(&mut self, shard: usize, names: BTreeSet<String>) {
         self.checkpoint.uncopied.insert(shard, names);
+    }
+
+    /// Changes the list of lost indexes, at once if the target has a checkpoint.
+    pub(super) fn note_indexes(&mut self, change: impl FnOnce(&mut LostIndexes)) -> io::Result<()> {
+        let mut next = self.checkpoint.clone();
+        change(&mut next.lost_indexes);
+        if !self.is_stored || next == self.checkpoint {
+            self.checkpoint = next;
+            return Ok(());
+        }
+        match self.transact(&[], next)? {
+            Fate::Applied(_) => Ok(()),
+            Fate::Refused(why) => Err(cannot_apply(&["SET", KEY], &why)),
+            Fate::Fenced(found) => Err(fenced(found.as_ref())),
+        }
     }
 
     /// Fails if another process has changed the checkpoint. It also learns of new nodes.

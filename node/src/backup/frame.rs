@@ -4,9 +4,10 @@
 
 use std::io::{self, Read};
 
-use driftless_core::rdb::{Form, checksum};
+use driftless_core::rdb::{Form, Piece, Source, checksum};
 
-use crate::backup::script::{Fault, STRING_BYTES};
+use crate::backup::script::{Fault, STRING_BYTES, Survey};
+use crate::backup::spool::Spool;
 
 /// Bytes of one read.
 const READ_BYTES: usize = 64 << 10;
@@ -14,6 +15,8 @@ const READ_BYTES: usize = 64 << 10;
 /// The first bytes of strings that are integers, and of those that are compressed.
 const INTEGERS: std::ops::RangeInclusive<u8> = 0xC0..=0xC2;
 const COMPRESSED: u8 = 0xC3;
+/// The first bytes of lengths from 16 KB on.
+const LONG: std::ops::RangeInclusive<u8> = 0x80..=0x81;
 /// From here on, the length of a score stands for the score itself.
 const SPECIAL_SCORES: u8 = 253;
 
@@ -28,11 +31,14 @@ pub(super) struct Framer<'f> {
     /// The bytes since [`Framer::begin`], as long as they fit.
     kept: Vec<u8>,
     room: Option<usize>,
+    /// Gets all bytes during [`Framer::spool`].
+    copy: Option<Spool>,
 }
 
 impl<'f> Framer<'f> {
     pub(super) fn new(file: &'f mut dyn Read) -> Self {
-        Self { file, buffer: Vec::new(), taken: 0, before: (0, 0), kept: Vec::new(), room: None }
+        let (buffer, kept) = <_>::default();
+        Self { file, buffer, taken: 0, before: (0, 0), kept, room: None, copy: None }
     }
 
     /// The offset of the next byte.
@@ -100,6 +106,51 @@ impl<'f> Framer<'f> {
         self.pass(stored as usize)
     }
 
+    /// Reads a string. One of more than `most` stored bytes is empty.
+    pub(super) fn owned_string(&mut self, most: usize) -> Result<Vec<u8>, Fault> {
+        self.begin(&[], most);
+        self.string()?;
+        let Some(bytes) = self.end() else { return Ok(Vec::new()) };
+        Ok(Source::new(bytes).string(&mut Survey(|_: Piece<'_>| ()))?.into_owned())
+    }
+
+    /// Reads the length of the next string, if that is long and stored as it is.
+    pub(super) fn long_plain_length(&mut self) -> Result<Option<u64>, Fault> {
+        self.fill()?;
+        if !LONG.contains(&self.buffer[self.taken]) {
+            return Ok(None);
+        }
+        let length = self.length()?;
+        if length > STRING_BYTES as u64 { Err(Fault::Malformed) } else { Ok(Some(length)) }
+    }
+
+    /// Shows the next `count` bytes to a function.
+    pub(super) fn each_piece<E: From<io::Error>>(
+        &mut self,
+        mut count: u64,
+        mut take: impl FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        while count > 0 {
+            let piece = self.piece(count.min(READ_BYTES as u64) as usize)?;
+            count -= piece.len() as u64;
+            take(piece)?;
+        }
+        Ok(())
+    }
+
+    /// Copies what [`Framer::element`] passes.
+    pub(super) fn spool(&mut self, form: Form) -> Result<Spool, Fault> {
+        self.copy = Some(Spool::default());
+        let outcome = self.element(form);
+        let copy = self.copy.take().unwrap_or_default();
+        outcome.map(|()| copy)
+    }
+
+    /// Passes a node of a stream: its first id, and its entries.
+    pub(super) fn node(&mut self) -> Result<(), Fault> {
+        self.string().and_then(|()| self.string())
+    }
+
     /// Passes one element of a form that begins with their count, or the whole body of another.
     pub(super) fn element(&mut self, form: Form) -> Result<(), Fault> {
         match form {
@@ -163,7 +214,7 @@ impl<'f> Framer<'f> {
     /// The decoder of streams explains these parts.
     fn stream(&mut self, form: Form) -> Result<(), Fault> {
         const ID: usize = 16;
-        self.each(|node| node.string().and_then(|()| node.string()))?;
+        self.each(Self::node)?;
         self.lengths(if form >= Form::Stream2 { 8 } else { 3 })?;
         self.each(|readers| {
             readers.string()?;
@@ -197,26 +248,29 @@ impl<'f> Framer<'f> {
         })
     }
 
-    fn pass(&mut self, mut count: usize) -> Result<(), Fault> {
+    fn pass(&mut self, count: usize) -> Result<(), Fault> {
         self.room = self.room.filter(|room| count <= *room);
-        while count > 0 {
-            count -= self.piece(count)?.len();
+        self.each_piece(count as u64, |_| Ok(()))
+    }
+
+    /// Sees that the buffer has a byte to take.
+    fn fill(&mut self) -> io::Result<()> {
+        if self.taken < self.buffer.len() {
+            return Ok(());
         }
-        Ok(())
+        self.before = (self.offset(), self.sum());
+        self.taken = 0;
+        if self.buffer.len() < READ_BYTES {
+            self.buffer = vec![0; READ_BYTES];
+        }
+        let count = self.file.read(&mut self.buffer);
+        self.buffer.truncate(*count.as_ref().unwrap_or(&0));
+        if count? == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
     }
 
     /// Takes between one and `most` bytes.
     fn piece(&mut self, most: usize) -> io::Result<&[u8]> {
-        if self.taken == self.buffer.len() {
-            self.before = (self.offset(), self.sum());
-            self.taken = 0;
-            self.buffer.resize(READ_BYTES, 0);
-            let count = self.file.read(&mut self.buffer);
-            self.buffer.truncate(*count.as_ref().unwrap_or(&0));
-            if count? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-        }
+        self.fill()?;
         let piece = &self.buffer[self.taken..self.buffer.len().min(self.taken + most)];
         self.taken += piece.len();
         self.room = self.room.and_then(|room| room.checked_sub(piece.len()));
@@ -224,6 +278,7 @@ impl<'f> Framer<'f> {
             self.kept.try_reserve(piece.len())?;
             self.kept.extend_from_slice(piece);
         }
+        self.copy.as_mut().map_or(Ok(()), |copy| copy.push(piece))?;
         Ok(piece)
     }
 }
