@@ -75,6 +75,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
     #[arg(long)]
     accepted_loss: bool,
+    /// Plays only the seeds with eventual keyspaces.
+    #[arg(long)]
+    eventual: bool,
     /// Plays only the seeds with nodes of an older release.
     #[arg(long)]
     older_nodes: bool,
@@ -143,6 +146,7 @@ impl Swarm {
         is_own.then(|| self.world(seed)).filter(|options| {
             (!self.full_nodes || options.pressure.is_some())
                 && (!self.slow_links || options.has_slow_links())
+                && (!self.eventual || options.workload.eventual.is_some())
                 && (!self.older_nodes || options.older_node)
                 && (!self.streams || options.workload.stream)
                 && (!self.caches || options.workload.caches > 0)
@@ -209,6 +213,7 @@ impl Swarm {
             && !self.documents
             && !self.search
             && !self.lost_writes
+            && !self.eventual
             && !self.older_nodes
             && !self.slow_links
     }

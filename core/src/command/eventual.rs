@@ -12,6 +12,8 @@ pub enum Merging {
     Nothing,
     /// It sets or removes keys or elements.
     Assign,
+    /// The same, but its result depends on the old value. So one replica runs all such commands.
+    Rewrite,
     /// It adds to a number. Concurrent increments add up.
     Add,
     /// It changes deadlines, and leaves the values alone.
@@ -89,6 +91,21 @@ impl Spec {
     #[inline]
     pub fn merging_of(&self, args: &Args<'_>) -> Merging {
         if let Merging::Varies(decide) = self.merging { decide(args) } else { self.merging }
+    }
+}
+
+/// Whether a command could overwrite a concurrent one that another replica runs, although it should
+/// build on it.
+#[inline]
+pub(crate) fn rewrites(spec: &Spec, args: &Args<'_>) -> bool {
+    let compares =
+        |word: &[u8]| word.eq_ignore_ascii_case(b"GT") || word.eq_ignore_ascii_case(b"LT");
+    match spec.merging_of(args) {
+        Merging::Rewrite => true,
+        Merging::Deadline => args.iter().skip(3).any(compares),
+        _ if spec.scope == Scope::Exec => Transaction::parse(args)
+            .is_ok_and(|all| all.commands.iter().any(|it| rewrites(it.spec, &it.args))),
+        _ => false,
     }
 }
 

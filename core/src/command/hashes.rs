@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, FIELD, Argument::integer("increment")]),
     hash("hincrbyfloat", 4, Run::Write(hincrbyfloat), WRITE | DENYOOM | FAST)
-        .merges(Merging::Assign)
+        .merges(Merging::Rewrite)
         .keys(CHANGE)
         .docs(
             "hash",

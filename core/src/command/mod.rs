@@ -104,6 +104,7 @@ pub(crate) use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use counting::Counting;
 pub(crate) use cursor::{Cursor, ScanStep};
+pub(crate) use eventual::rewrites;
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use evict::encode_evict;
 pub(crate) use flush::{Effect, is_flush};

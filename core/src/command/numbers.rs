@@ -57,7 +57,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::integer("increment")]),
     string("incrbyfloat", 3, Run::Write(incrbyfloat), WRITE | DENYOOM | FAST)
-        .merges(Merging::Assign)
+        .merges(Merging::Rewrite)
         .keys(CHANGE)
         .docs(
             "string",

@@ -186,7 +186,7 @@ fn store(ring: &Ring, keys: &mut Keys<'_>, reply: &mut Reply<'_>) {
 fn ack(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let level = Ack::parse(args.at(2));
     if level.is_none() && !args.at(2).eq_ignore_ascii_case(b"default") {
-        return reply.error("ERR the level must be local, majority, all or default");
+        return reply.error("ERR the level must be local, reachable, majority, all or default");
     }
     caller.connection.ack = level;
     reply.ok();

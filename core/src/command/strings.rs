@@ -50,7 +50,7 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[KEY]),
     string("getset", 3, Run::Write(getset), WRITE | DENYOOM | FAST)
         .returning()
-        .merges(Merging::Assign)
+        .merges(Merging::Rewrite)
         .event("set")
         .keys(CHANGE)
         .docs("string", "1.0.0", "Sets a key to a value and returns the old value.", "O(1)")
@@ -458,6 +458,7 @@ impl<'a> SetOptions<'a> {
         match self.comparison {
             Some((test, _)) => test.merging(),
             None if self.only_new => Merging::RefusedWith("NX", Reason::Claims),
+            None if self.get => Merging::Rewrite,
             None => Merging::Assign,
         }
     }

@@ -23,7 +23,7 @@ pub(super) const LONGEST: usize = 512 << 20;
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     string("append", 3, Run::Write(append), WRITE | DENYOOM | FAST)
-        .merges(Merging::Assign)
+        .merges(Merging::Rewrite)
         .keys(&[KeySpec::one(1, RW | INSERT)])
         .docs(
             "string",
@@ -59,7 +59,7 @@ pub(super) const ROWS: &[Spec] = &[
         ]),
     string("setrange", 4, Run::Write(setrange), WRITE | DENYOOM)
         .amplifying()
-        .merges(Merging::Assign)
+        .merges(Merging::Rewrite)
         .keys(&[KeySpec::one(1, RW | UPDATE)])
         .docs(
             "string",

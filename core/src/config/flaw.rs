@@ -377,6 +377,14 @@ pub enum Flaw {
     UntilTrustsParts,
     /// A deposed leader assumes that a client of another engine has written after its read.
     HandedReadSeemsOvertaken,
+    /// An eventual write of the default ack level waits for no other replica.
+    ReachableIsLocal,
+    /// Each eventual replica runs APPEND and its relatives for its own clients.
+    RewritesRunAnywhere,
+    /// WAITAOF counts copies that are only written.
+    WaitAofSkipsSync,
+    /// WAIT counts replicas whose nodes have died.
+    WaitCountsDead,
 }
 
 impl Flaw {

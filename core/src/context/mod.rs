@@ -27,7 +27,7 @@ use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication, Spec, WATCH};
-use crate::config::{EngineConfig, Flaw, planted};
+use crate::config::{EngineConfig, Flaw, Fsync, planted};
 use crate::extra::ExtraOutputs;
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
@@ -183,7 +183,18 @@ impl Context<'_> {
         self.peers.seems(node, self.now.mono, Peers::alive)
     }
 
-    /// Whether it also hears this node, and its disk answers.
+    /// Whether WAIT may count the copy of a node, which may be this one.
+    pub(crate) fn counts_for_wait(&self, node: NodeId) -> bool {
+        let runs = node == self.config.node || self.seems_alive(node);
+        planted!(runs, self.flaw, WaitCountsDead => true)
+    }
+
+    /// Whether this node and all that it has heard sync each entry before they report it.
+    pub(crate) fn all_sync(&self) -> bool {
+        self.config.fsync == Fsync::Always && !self.peers.some_skip_syncs
+    }
+
+    /// Whether another node also hears this one, and its disk answers.
     pub(crate) fn seems_fit(&self, node: NodeId) -> bool {
         self.peers.seems_fit(node, self.now.mono)
     }

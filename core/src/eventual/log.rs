@@ -8,6 +8,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::config::Fsync;
 use crate::context::Context;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::Eventual;
@@ -48,6 +49,8 @@ pub(crate) struct Log {
     id: PartitionId,
     last: Index,
     durable: Index,
+    /// The last entry that waits for a sync with every setting of `fsync`, or that was recovered.
+    forced: Index,
     /// Bytes of all entries since the replica was opened, and of those on disk.
     bytes: u64,
     durable_bytes: u64,
@@ -61,7 +64,7 @@ impl Log {
     /// A log that is on disk up to `last`.
     pub(super) fn new(id: PartitionId, last: Index) -> Self {
         let (ends, promises) = <_>::default();
-        Self { id, last, durable: last, bytes: 0, durable_bytes: 0, ends, promises }
+        Self { id, last, durable: last, forced: last, bytes: 0, durable_bytes: 0, ends, promises }
     }
 
     pub(crate) fn last(&self) -> Index {
@@ -120,6 +123,15 @@ impl Log {
     pub(super) fn sync(&mut self, context: &mut Context<'_>) {
         self.append(&[], context);
         context.wal.sync_last_entry();
+        self.forced = self.last;
+    }
+
+    /// Returns an entry with whose report all entries of this moment are synced.
+    pub(super) fn sync_all(&mut self, context: &mut Context<'_>) -> Index {
+        if context.config.fsync != Fsync::Always && self.forced < self.last {
+            self.sync(context);
+        }
+        self.last
     }
 
     /// The entries up to `index` are on disk.

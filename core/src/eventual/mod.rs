@@ -5,6 +5,7 @@ mod choice;
 mod comparison;
 mod deferred;
 mod eviction;
+mod home;
 mod inbox;
 mod lag;
 mod log;

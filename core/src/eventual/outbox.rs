@@ -25,7 +25,7 @@ use crate::eventual::choice::is_too_slow;
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::Ack;
+use crate::ring::{Ack, Level};
 use crate::time::{Instant, Span, WallTime};
 
 /// Commands that may always be on their way, whatever the expected size of their answers.
@@ -49,6 +49,8 @@ pub(super) struct Item {
     keyspace: Keyspace,
     proto: Proto,
     pub(super) level: Ack,
+    /// See [`super::home`].
+    pub(super) needs_home: bool,
     /// [`crate::resp::Args::put`].
     args: Vec<u8>,
     /// It fails then, unless it is on its way.
@@ -109,6 +111,8 @@ pub(super) struct Outbox {
     /// The reads among the latter whose replies the replica sends only when they have room.
     paced: BTreeSet<u64>,
     bytes: usize,
+    /// The number of commands that need the home.
+    homeward: usize,
     attempt: Option<Attempt>,
     attempts: u64,
     /// A command was lost or overtaken, so the next one travels alone.
@@ -139,6 +143,7 @@ impl Default for Outbox {
             flying: 0,
             paced: BTreeSet::new(),
             bytes: 0,
+            homeward: 0,
             attempt: None,
             attempts: 0,
             is_alone: false,
@@ -156,6 +161,11 @@ impl Default for Outbox {
 impl Outbox {
     pub(super) fn is_empty(&self) -> bool {
         self.items.is_empty() && self.deferred.is_empty()
+    }
+
+    /// Whether one of its commands needs the home.
+    pub(super) fn needs_home(&self) -> bool {
+        self.homeward > 0
     }
 
     /// Visits the id and origin of each read that is not done. Returns the node that gets them.
@@ -176,13 +186,21 @@ impl Outbox {
         self.items.len() >= config.limits.outbox || self.bytes >= config.limits.outbox_bytes
     }
 
-    pub(super) fn push(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
+    pub(super) fn push(
+        &mut self,
+        request: &Request<'_>,
+        level: Ack,
+        needs_home: bool,
+        context: &mut Context<'_>,
+    ) {
         let Request { origin, spec, keyspace, proto, .. } = *request;
         let args = request.args.encoded();
         self.bytes += args.len();
+        self.homeward += usize::from(needs_home);
         context.sessions.room.take(args.len());
         let until = context.now.mono.plus(context.config.timing.patience);
-        let is_harmless = level == Ack::Local && always_answers_ok(spec, &request.args);
+        let is_harmless =
+            matches!(level, Ack::Local | Ack::Reachable) && always_answers_ok(spec, &request.args);
         let is_in_doubt = false;
         let is_done = false;
         let item = Item {
@@ -191,6 +209,7 @@ impl Outbox {
             keyspace,
             proto,
             level,
+            needs_home,
             args,
             until,
             is_in_doubt,
@@ -217,6 +236,7 @@ impl Outbox {
         let mut own = Vec::new();
         for item in waiting.filter(|item| item.client() == client) {
             self.bytes += item.args.len();
+            self.homeward += usize::from(item.needs_home);
             own.push(item.clone());
             item.is_done = true;
         }
@@ -290,10 +310,14 @@ impl Outbox {
             && context.may_forward(node, item.args.len(), self.flying == 0)
         {
             if !item.is_done {
-                let until = context.peers.wall_of(node, late_at).filter(|_| item.is_repeatable);
+                // A stalled home would overwrite what the next one has acknowledged meanwhile.
+                let may_be_late = item.is_repeatable || item.needs_home;
+                let until = context.peers.wall_of(node, late_at).filter(|_| may_be_late);
                 // If the receiver's clock is unknown, this copy has no deadline and is never late.
-                item.is_repeatable = until.is_some();
+                item.is_repeatable &= until.is_some();
                 let Item { level, proto, keyspace, ref args, .. } = *item;
+                let lacks_code = level == Ack::Local && context.ring.level() < Level::RELEASE_0_8;
+                let level = if lacks_code { Ack::Reachable } else { level };
                 let command = Command {
                     receiver: life,
                     life: context.life,
@@ -439,7 +463,7 @@ impl Outbox {
             place: Probes::BEYOND,
             id: Probes::BEYOND,
             until: WallTime(u64::MAX),
-            level: Ack::Local,
+            level: Ack::Reachable,
             proto: Proto::Resp2,
             keyspace: Keyspace(0),
             args: &args,
@@ -517,6 +541,7 @@ impl Outbox {
     fn remove_first(&mut self) -> Option<Item> {
         let item = self.items.pop_front()?;
         self.bytes -= item.args.len();
+        self.homeward -= usize::from(item.needs_home);
         self.first += 1;
         self.sent = self.sent.saturating_sub(1);
         Some(item)

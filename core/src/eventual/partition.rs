@@ -11,7 +11,7 @@ use crate::config::{EngineConfig, planted};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
-use crate::eventual::choice::{Choice, is_too_slow};
+use crate::eventual::choice::{Choice, Way, is_too_slow};
 use crate::eventual::comparison::{Asked, SentDiffs};
 use crate::eventual::deferred::Deferred;
 use crate::eventual::inbox::{self, Inbox, Readiness};
@@ -19,7 +19,7 @@ use crate::eventual::outbox::Outbox;
 use crate::eventual::reads::LongReads;
 use crate::eventual::recover::{Recovered, Restore};
 use crate::eventual::writer::Writer;
-use crate::eventual::{EventualReplica, is_founded, stand_in};
+use crate::eventual::{EventualReplica, home, is_founded, stand_in};
 use crate::ids::{Key, Life, NodeId, PartitionId};
 use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::ArgsBuffer;
@@ -37,6 +37,8 @@ pub(crate) struct EventualPartition {
     replica: Option<EventualReplica>,
     outbox: Outbox,
     choice: Choice,
+    /// All commands of this node go to the home until then.
+    home_until: Instant,
     inbox: Inbox,
     sent_pieces: SentDiffs,
     deferred: Deferred,
@@ -52,16 +54,6 @@ pub(crate) struct EventualPartition {
     scans: u32,
 }
 
-/// Where the commands of this node go.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    Here,
-    To(NodeId),
-    /// No replica serves, and that has lasted for a while.
-    Deserted,
-    Unknown,
-}
-
 /// Commands.
 impl EventualPartition {
     /// Takes a command of this node's client.
@@ -74,15 +66,20 @@ impl EventualPartition {
         if refuse(self.id, request, context) {
             return;
         }
+        let needs_home = home::is_needed(request, level, context);
+        if needs_home {
+            self.home_until = context.now.mono.plus(home::STAY);
+        }
         let runs = |it: &EventualReplica| it.serves(context.config) && it.has_time(context.config);
         if self.outbox.is_empty()
             && !is_too_slow(context.config.node, self.id, context)
             && self.replica.as_ref().is_some_and(runs)
-            && !self.replica.as_mut().is_some_and(|it| it.holds(request, context))
+            && (context.now.mono >= self.home_until || self.way(context) == Way::Here)
+            && !self.replica.as_mut().is_some_and(|it| it.holds(request, needs_home, context))
         {
             self.run_own(request, level, context);
         } else {
-            self.outbox.push(request, level, context);
+            self.outbox.push(request, level, needs_home, context);
         }
     }
 
@@ -133,6 +130,11 @@ impl EventualPartition {
         if !self.is_in_ring(context) {
             return Way::Unknown;
         }
+        if context.now.mono < self.home_until
+            && let Some(way) = self.way_home(context)
+        {
+            return way;
+        }
         let serves = self.replica.as_ref().is_some_and(|it| it.serves(context.config));
         // Another node answers sooner than a disk that hangs.
         let looks =
@@ -145,10 +147,28 @@ impl EventualPartition {
         }
     }
 
+    /// The way to the home, unless no replica is fit for that.
+    fn way_home(&mut self, context: &mut Context<'_>) -> Option<Way> {
+        if !context.begun {
+            return Some(Way::Unknown);
+        }
+        let is_slow = is_too_slow(context.config.node, self.id, context);
+        let replica = self.replica.as_ref().filter(|it| it.serves(context.config) && !is_slow);
+        let serves = replica.is_some_and(|it| !self.is_retiring && !it.steps_aside(context));
+        let way = self.choice.home(self.id, serves, context)?;
+        // The home has to get the earlier writes of this node first.
+        let is_own = |origin| !matches!(origin, Origin::Peer { .. });
+        let waits = way != Way::Here && replica.is_some_and(|it| it.waiting().any(is_own));
+        Some(if waits { Way::Unknown } else { way })
+    }
+
     /// Runs or sends the commands that wait. Returns whether the rest waits for time or room here.
     fn serve_outbox(&mut self, context: &mut Context<'_>) -> bool {
         if !self.outbox.watch(self.id, context) {
             return false;
+        }
+        if self.outbox.needs_home() {
+            self.home_until = context.now.mono.plus(home::STAY);
         }
         let way = self.way(context);
         let mut buffer = ArgsBuffer::default();
@@ -161,7 +181,11 @@ impl EventualPartition {
                     && let Some(item) = self.outbox.front()
                 {
                     let request = item.request(&mut buffer);
-                    if self.replica.as_mut().is_some_and(|it| it.holds(&request, context)) {
+                    if self
+                        .replica
+                        .as_mut()
+                        .is_some_and(|it| it.holds(&request, item.needs_home, context))
+                    {
                         if planted!(HeldWriteDelaysAll, context.flaw) {
                             return false;
                         }
@@ -182,7 +206,9 @@ impl EventualPartition {
             Way::Unknown => {}
         }
         let waits_here = way == Way::Here || (way == Way::Deserted && self.replica.is_some());
-        if !waits_here {
+        let serves = self.replica.as_ref().is_some_and(|it| it.serves(context.config));
+        let awaits_home = way == Way::Unknown && serves && self.is_in_ring(context);
+        if !waits_here && !awaits_home {
             self.outbox.fail_overdue(self.id, context);
         }
         waits_here && self.outbox.front().is_some()
@@ -240,10 +266,12 @@ impl EventualPartition {
             return Ok(());
         }
         let request = inbox::open(from, command, &mut buffer)?;
+        let needs_home = home::is_needed(&request, command.level, context);
         let readiness = match replica {
             None => Readiness::Absent,
+            Some(replica) if needs_home && replica.steps_aside(context) => Readiness::Absent,
             Some(replica) if replica.takes_forwarded(config) && !is_swamped(from, context) => {
-                if replica.holds(&request, context) {
+                if replica.holds(&request, needs_home, context) {
                     Readiness::Held
                 } else {
                     Readiness::Ready
@@ -281,7 +309,7 @@ impl EventualPartition {
             }
             (Fate::NotLeader, None) => {
                 if let Some(stopping) = answer.leader {
-                    self.choice.note_refusal(stopping, context);
+                    self.choice.note_refusal(stopping, true, context);
                 }
             }
             (_, None) | (Fate::Early, _) => {}
@@ -292,7 +320,7 @@ impl EventualPartition {
             }
             (Fate::Running, _) => self.outbox.note_running(answer.id, context),
             (Fate::NotLeader, Some(node)) => {
-                self.choice.note_refusal(node, context);
+                self.choice.note_refusal(node, false, context);
                 self.outbox.take_back(answer, context);
             }
             (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(answer, context),
@@ -333,6 +361,7 @@ impl EventualPartition {
             replica: None,
             outbox: Outbox::default(),
             choice: Choice::default(),
+            home_until: Instant(0),
             inbox: Inbox::default(),
             sent_pieces: SentDiffs::default(),
             deferred: Deferred::default(),
@@ -444,7 +473,7 @@ impl EventualPartition {
                 replica.on_batch(from, batch.into(), context)?;
             }
             (Eventual::BatchReply { actor, through }, Some(replica)) => {
-                replica.on_batch_reply(from, actor, through);
+                replica.on_batch_reply(from, actor, through, context.now.mono);
             }
             (Eventual::Summary(summary), Some(replica)) => {
                 replica.on_summary(from, &summary, context)?;

@@ -6,6 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::dots::Seen;
 use crate::eventual::log::BatchBytes;
@@ -14,6 +15,9 @@ use crate::message::{Eventual, Message, SummaryHead};
 use crate::ring::{Ack, Row, State};
 use crate::time::{Instant, Span, WallTime};
 
+/// How long a write of the level `reachable` waits for a peer. That outlasts a short stall, and
+/// stays below the timeouts of clients.
+pub(super) const COPY_WAIT: Span = Span::millis(1_000);
 /// How long a replica waits for a peer before it repeats its summary. Each repetition doubles it.
 const FIRST_REPEAT: Span = Span::millis(1_000);
 const MOST_DOUBLINGS: u32 = 3;
@@ -45,6 +49,10 @@ pub(super) struct RowPeer {
     is_current: bool,
     /// It has all dots of the actor here on disk, up to this one.
     has: u64,
+    /// It has said that it has synced those up to this one, whatever its settings are.
+    synced: u64,
+    /// Writes of the level `reachable` do not wait for it, because it lacks an acknowledged one.
+    skipped: Option<Goal>,
     /// It gets a summary as soon as it is reached.
     is_owed: bool,
     /// When to repeat the summary, and how often that was done in vain.
@@ -52,6 +60,13 @@ pub(super) struct RowPeer {
     repeats: u32,
     /// When to look for an empty line again.
     retry_at: Option<Instant>,
+}
+
+/// A skipped peer has caught up if it reports this dot in time. Otherwise it gets a later goal.
+#[derive(Clone, Copy, Debug)]
+struct Goal {
+    sequence: u64,
+    until: Instant,
 }
 
 /// The last summary of a peer that is merged here.
@@ -75,6 +90,8 @@ impl RowPeer {
             merged,
             is_current: false,
             has: 0,
+            synced: 0,
+            skipped: None,
             is_owed: true,
             repeat_at,
             repeats: 0,
@@ -114,6 +131,11 @@ impl RowPeer {
     /// Whether it has reported the dots of the actor here, up to this one.
     pub(super) fn has(&self, sequence: u64) -> bool {
         self.has >= sequence
+    }
+
+    /// Whether it has confirmed a sync of the same.
+    pub(super) fn has_synced(&self, sequence: u64) -> bool {
+        self.synced >= sequence
     }
 
     fn hasten(&mut self) {
@@ -213,7 +235,11 @@ impl RowPeers {
 
     /// The replica here writes as another actor from now on.
     pub(super) fn forget_reports(&mut self) {
-        self.list.iter_mut().for_each(|peer| peer.has = 0);
+        for peer in &mut self.list {
+            peer.has = 0;
+            peer.synced = 0;
+            peer.skipped = None;
+        }
         self.hasten_all();
     }
 
@@ -225,6 +251,7 @@ impl RowPeers {
         peer.is_owed |= before.is_none_or(|it| it.actor != head.actor) || (filled && !head.filled);
         if !head.filled {
             peer.has = 0;
+            peer.synced = 0;
         }
         peer.summaries += 1;
         peer.summaries % THOROUGH_EVERY == 0
@@ -237,12 +264,61 @@ impl RowPeers {
         }
     }
 
-    /// A peer has the dots of the actor here on disk, up to `through`.
-    pub(super) fn note_report(&mut self, from: NodeId, through: u64) {
+    /// A peer has the dots of the actor here on disk, up to `through`. They end with `last`.
+    pub(super) fn note_report(&mut self, from: NodeId, through: u64, last: u64, now: Instant) {
         if let Some(peer) = self.get_mut(from).filter(|peer| peer.has < through) {
             peer.has = through;
             peer.repeat_at = None;
             peer.repeats = 0;
+            if let Some(goal) = peer.skipped.filter(|goal| goal.sequence <= through) {
+                let keeps_up = through >= last || now < goal.until;
+                let next = Goal { sequence: last, until: now.plus(COPY_WAIT) };
+                peer.skipped = (!keeps_up).then_some(next);
+            }
+        }
+    }
+
+    /// A peer has synced the dots of the actor here, up to `through`.
+    pub(super) fn note_synced(&mut self, from: NodeId, through: u64) {
+        if let Some(peer) = self.get_mut(from) {
+            peer.synced = peer.synced.max(through);
+        }
+    }
+
+    /// The number of running peers that have the dots up to `sequence`, for WAIT or WAITAOF.
+    pub(super) fn copies(&self, sequence: u64, is_aof: bool, context: &Context<'_>) -> usize {
+        let needs_sync = is_aof && !context.all_sync();
+        let has =
+            |it: &&RowPeer| if needs_sync { it.has_synced(sequence) } else { it.has(sequence) };
+        self.list.iter().filter(has).filter(|peer| context.counts_for_wait(peer.node)).count()
+    }
+
+    /// Whether a write of the level `reachable` still waits for the report of some peer. One that
+    /// has crashed, or has been unfit for a whole wait, is not worth another one.
+    pub(super) fn awaits(&self, id: PartitionId, sequence: u64, context: &Context<'_>) -> bool {
+        let peers = &*context.peers;
+        let is_lost = |node| {
+            let is_fit = peers.connected(node) && peers.fit(node);
+            let is_recent =
+                peers.peer(node).is_some() && !peers.steady(node, context.now.mono, COPY_WAIT);
+            peers.has_crashed(node) || !(is_fit || is_recent)
+        };
+        let row = context.ring.row(id);
+        let mut lacking = self.list.iter().filter(|peer| !peer.has(sequence) && peer.counts(row));
+        let awaits = lacking.any(|peer| peer.skipped.is_none() && !is_lost(peer.node));
+        planted!(awaits, context.flaw, ReachableIsLocal => false)
+    }
+
+    /// Such a write is acknowledged. Later ones wait for no peer that lacks it.
+    pub(super) fn skip_those_without(
+        &mut self,
+        id: PartitionId,
+        sequence: u64,
+        context: &Context<'_>,
+    ) {
+        let row = context.ring.row(id);
+        for peer in self.list.iter_mut().filter(|peer| !peer.has(sequence) && peer.counts(row)) {
+            peer.skipped.get_or_insert(Goal { sequence, until: context.now.mono });
         }
     }
 
@@ -344,7 +420,7 @@ impl RowPeers {
         let others = counted.clone().count();
         let own = usize::from(is_copy);
         let needed = match level {
-            Ack::Local => 0,
+            Ack::Local | Ack::Reachable => 0,
             Ack::Majority => usize::midpoint(others, own) + 1 - own,
             Ack::All => others,
         };

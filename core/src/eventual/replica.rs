@@ -21,6 +21,7 @@ use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
 use crate::eventual::eviction::{ACCESSES, Eviction};
+use crate::eventual::home::{self, Failover};
 use crate::eventual::lag::{Hold, lags};
 use crate::eventual::log::Log;
 use crate::eventual::peers::{Merged, RowPeers};
@@ -61,6 +62,7 @@ pub(crate) struct EventualReplica {
     sweeper: Sweeper,
     eviction: Eviction,
     hold: Hold,
+    failover: Failover,
     pub(super) loan: Loan,
     standing: Standing,
 }
@@ -86,6 +88,7 @@ impl EventualReplica {
             sweeper: Sweeper::default(),
             eviction: Eviction::default(),
             hold: Hold::default(),
+            failover: Failover::default(),
             loan: Loan::default(),
             standing: Standing::new(id, is_filled),
         }
@@ -202,13 +205,43 @@ impl EventualReplica {
 impl EventualReplica {
     /// Whether a command has to wait until this replica has caught up with its peers, or for room.
     #[inline]
-    pub(super) fn holds(&mut self, request: &Request<'_>, context: &Context<'_>) -> bool {
+    pub(super) fn holds(
+        &mut self,
+        request: &Request<'_>,
+        needs_home: bool,
+        context: &Context<'_>,
+    ) -> bool {
         let holds = lags(&self.peers, &self.rounds, context)
             && self.hold.applies(request, self.crdt.view(), context);
+        let holds = holds || (needs_home && self.is_failing_over(context));
         if holds {
             self.rounds.hurry(context.now.mono);
         }
         holds || self.awaits_room(request, context) || self.loan.holds(request, context)
+    }
+
+    /// Whether another replica may still run the commands that need a home, or has just done so.
+    fn is_failing_over(&mut self, context: &Context<'_>) -> bool {
+        self.follow_failover(context);
+        self.peers.len() > 0 && self.failover.holds(context)
+    }
+
+    fn follow_failover(&mut self, context: &Context<'_>) {
+        let lags =
+            lags(&self.peers, &self.rounds, context) || home::was_paused(&self.peers, context);
+        let serves = self.serves(context.config);
+        self.failover.follow(context.ring.row(self.id), serves, lags, context);
+    }
+
+    /// Whether it leaves those commands to the next replica, because it needs long to catch up.
+    pub(super) fn steps_aside(&self, context: &Context<'_>) -> bool {
+        let row = context.ring.row(self.id);
+        let serves = |node| {
+            context.peers.connected(node)
+                && self.peers.iter().any(|peer| peer.node() == node && peer.seems_to_serve(row))
+        };
+        self.failover.is_behind(context)
+            && home::candidates(row).skip_while(|node| *node != context.config.node).any(serves)
     }
 
     /// Runs a command whose arguments are checked. Returns a read that is too long for a turn.
@@ -230,7 +263,7 @@ impl EventualReplica {
             }
             return Some(long);
         }
-        if level == Ack::Local
+        if matches!(level, Ack::Local | Ack::Reachable)
             || self.peers.reaches(self.id, level, self.is_copy(), request, context)
         {
             self.write(request, level, context);
@@ -270,9 +303,15 @@ impl EventualReplica {
         Ok(())
     }
 
-    pub(super) fn on_batch_reply(&mut self, from: NodeId, actor: Actor, through: u64) {
+    pub(super) fn on_batch_reply(
+        &mut self,
+        from: NodeId,
+        actor: Actor,
+        through: u64,
+        now: Instant,
+    ) {
         if actor == self.crdt.actor() {
-            self.peers.note_report(from, through);
+            self.peers.note_report(from, through, self.sequence(), now);
         }
     }
 
@@ -508,6 +547,7 @@ impl EventualReplica {
         if !lags(&self.peers, &self.rounds, context) {
             self.hold = Hold::default();
         }
+        self.follow_failover(context);
         self.work(context);
         self.resume_merge(context);
         if !self.snapshots.is_salvage() && !self.loan.is_out() {
@@ -542,8 +582,8 @@ impl EventualReplica {
         };
         waiters.answer_synced(*id, self.log.durable(), context);
         waiters.answer_copied(*id, is_copied, context);
-        waiters
-            .answer_waits(|sequence| peers.iter().filter(|it| it.has(sequence)).count(), context);
+        waiters.answer_spread(*id, peers, context);
+        waiters.answer_waits(peers, self.log.durable(), context);
     }
 
     fn send_summaries(&mut self, context: &mut Context<'_>) {

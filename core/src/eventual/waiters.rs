@@ -1,13 +1,15 @@
 //! Writes whose answers wait for the disk here, then for the reports of peers; and WAIT.
 //!
 //! **Invariant: a write is answered only once its batch is on the disk here, and on as many others
-//! as its level asks for.**
+//! as its level asks for.** The level `reachable` asks for all that keep up.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::context::{Context, Origin};
 use crate::dots::Dot;
+use crate::eventual::peers::{COPY_WAIT, RowPeers};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::{Eventual, Fate, Finding, Query, QueryReply, Synced, Ticket};
 use crate::ring::{Ack, Level};
@@ -23,6 +25,8 @@ pub(super) struct Waiters {
     open: BatchWrites,
     /// Those of closed batches, oldest first.
     syncing: VecDeque<BatchWrites>,
+    /// Those of the level `reachable` that are on the disk here, and when their wait ends.
+    spreading: VecDeque<(BatchWrites, Instant)>,
     spare: BatchWrites,
     /// Writes of the levels `majority` and `all` that are on the disk here, oldest first.
     copying: [VecDeque<Copying>; 2],
@@ -40,8 +44,8 @@ struct BatchWrites {
     /// Its last dot, and whether the replica still has that actor.
     last: Dot,
     is_reported: bool,
-    /// Each write with its level, and the end of its answer.
-    writes: Vec<(Origin, Ack, usize)>,
+    /// Each write with its level, and the place of its answer.
+    writes: Vec<(Origin, Ack, Range<usize>)>,
     answers: Vec<u8>,
 }
 
@@ -64,6 +68,8 @@ pub(super) struct Wait {
     pub(super) wanted: i64,
     pub(super) sequence: u64,
     pub(super) until: Instant,
+    /// For WAITAOF: no answer leaves before this entry is synced.
+    pub(super) synced: Option<Index>,
 }
 
 /// An answer that is true once the log is on disk up to `index`.
@@ -87,21 +93,26 @@ impl Waiters {
 
     /// Adds a write to the open batch. Its answer is in [`Self::answers`]. Returns its size.
     pub(super) fn add(&mut self, origin: Origin, level: Ack) -> usize {
-        let start = self.open.writes.last().map_or(0, |(.., end)| *end);
-        self.open.writes.push((origin, level, self.open.answers.len()));
+        let start = self.open.writes.last().map_or(0, |(.., answer)| answer.end);
+        self.open.writes.push((origin, level, start..self.open.answers.len()));
         self.open.answers.len() - start
     }
 
     /// Appends to the answer of the last write.
     pub(super) fn extend_last(&mut self, rest: &[u8]) {
         self.open.answers.extend_from_slice(rest);
-        self.open.writes.last_mut().expect("its batch is open").2 = self.open.answers.len();
+        self.open.writes.last_mut().expect("its batch is open").2.end = self.open.answers.len();
     }
 
     /// Bytes of all answers.
     pub(super) fn bytes(&self) -> usize {
-        let batches = self.syncing.iter().chain([&self.open]).map(|batch| batch.answers.len());
+        let batches = self.batches().map(|batch| batch.answers.len());
         batches.chain(self.copying.iter().flatten().map(|write| write.answer.len())).sum()
+    }
+
+    fn batches(&self) -> impl Iterator<Item = &BatchWrites> {
+        let spreading = self.spreading.iter().map(|(batch, _)| batch);
+        spreading.chain(&self.syncing).chain([&self.open])
     }
 
     /// The open batch has ended with this entry and dot.
@@ -119,11 +130,11 @@ impl Waiters {
     ) {
         while let Some(mut batch) = self.syncing.pop_front_if(|batch| batch.index <= durable) {
             self.tell_last_dot(id, &batch, context);
-            let mut start = 0;
-            for (origin, level, end) in batch.writes.drain(..) {
-                let answer = &batch.answers[core::mem::replace(&mut start, end)..end];
+            let goes_on = |it: &mut (_, Ack, _)| it.1 != Ack::Reachable || !batch.is_reported;
+            for (origin, level, answer) in batch.writes.extract_if(.., goes_on) {
+                let answer = &batch.answers[answer];
                 match (level, batch.is_reported.then_some(batch.last.sequence)) {
-                    (Ack::Local, _) => context.answer_bytes(id, origin, answer),
+                    (Ack::Local | Ack::Reachable, _) => context.answer_bytes(id, origin, answer),
                     (_, None) => lose(id, origin, context),
                     (_, Some(sequence)) => {
                         let until = context.now.mono.plus(context.config.timing.patience);
@@ -132,9 +143,11 @@ impl Waiters {
                     }
                 }
             }
-            batch.answers.clear();
-            batch.answers.shrink_to(KEPT_BYTES);
-            self.spare = batch;
+            if batch.writes.is_empty() {
+                self.end_batch(id, batch, context);
+            } else {
+                self.spreading.push_back((batch, context.now.mono.plus(COPY_WAIT)));
+            }
         }
         while context.begun
             && let Some(Confirmation { to, reply, .. }) =
@@ -142,6 +155,34 @@ impl Waiters {
         {
             context.answer_query(to, &reply);
         }
+    }
+
+    /// Answers the writes of level `reachable` that wait for no peer any more.
+    pub(super) fn answer_spread(
+        &mut self,
+        id: PartitionId,
+        peers: &mut RowPeers,
+        context: &mut Context<'_>,
+    ) {
+        while let Some((batch, until)) = self.spreading.front() {
+            let sequence = batch.last.sequence;
+            if context.now.mono < *until && peers.awaits(id, sequence, context) {
+                return;
+            }
+            peers.skip_those_without(id, sequence, context);
+            let (batch, _) = self.spreading.pop_front().expect("it was just looked at");
+            self.end_batch(id, batch, context);
+        }
+    }
+
+    /// Answers the remaining writes of a batch, and keeps its buffers.
+    fn end_batch(&mut self, id: PartitionId, mut batch: BatchWrites, context: &mut Context<'_>) {
+        for (origin, _, answer) in batch.writes.drain(..) {
+            context.answer_bytes(id, origin, &batch.answers[answer]);
+        }
+        batch.answers.clear();
+        batch.answers.shrink_to(KEPT_BYTES);
+        self.spare = batch;
     }
 
     /// Tells each node with writes in a batch how it ends, so that WAIT outlasts this replica.
@@ -207,11 +248,17 @@ impl Waiters {
     /// Answers the queries that have counted enough peers, or have waited long enough.
     pub(super) fn answer_waits(
         &mut self,
-        copies_of: impl Fn(u64) -> usize,
+        peers: &RowPeers,
+        durable: Index,
         context: &mut Context<'_>,
     ) {
-        self.waits.retain(|&Wait { from, query, ticket, wanted, sequence, until }| {
-            let reached = i64::from(copies_of(sequence) as u32);
+        self.waits.retain_mut(|wait| {
+            let Wait { from, query, ticket, wanted, sequence, until, synced } = *wait;
+            if synced > Some(durable) {
+                wait.until = until.max(context.now.mono.plus(context.config.timing.retry_pause()));
+                return true;
+            }
+            let reached = i64::from(peers.copies(sequence, synced.is_some(), context) as u32);
             let waits = reached < wanted && context.now.mono < until;
             if !waits {
                 context.answer_query(from, &query.reply(Finding::Replicas { ticket, reached }));
@@ -225,6 +272,9 @@ impl Waiters {
         assert!(!self.has_open(), "a batch has one actor");
         self.syncing.iter_mut().for_each(|batch| batch.is_reported = false);
         self.waits.clear();
+        while let Some((batch, _)) = self.spreading.pop_front() {
+            self.end_batch(id, batch, context);
+        }
         for write in self.copying.iter_mut().flat_map(core::mem::take) {
             lose(id, write.origin, context);
         }
@@ -232,14 +282,14 @@ impl Waiters {
 
     /// The receivers of all answers that are held back.
     pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
-        let batches = self.syncing.iter().chain([&self.open]);
-        let syncing = batches.flat_map(|batch| &batch.writes).map(|write| write.0);
+        let syncing = self.batches().flat_map(|batch| &batch.writes).map(|write| write.0);
         syncing.chain(self.copying.iter().flatten().map(|write| write.origin))
     }
 
     /// When the first command has waited long enough.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let writes = self.copying.iter().filter_map(|queue| Some(queue.front()?.until));
+        let writes = writes.chain(self.spreading.front().map(|(_, until)| *until));
         writes.chain(self.waits.iter().map(|wait| wait.until)).min()
     }
 }

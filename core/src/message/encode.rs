@@ -443,7 +443,7 @@ fn put_handoff(buffer: &mut Vec<u8>, handoff: &Handoff<'_>) -> usize {
     put_proto(buffer, handoff.proto);
     put_u8(buffer, handoff.keyspace.0);
     let Agreed { moves, stale, local, eventual, all_nodes } = handoff.agreed;
-    let level = eventual.map_or(0, |level| level as u8 + 1);
+    let level = eventual.map_or(0, |level| eventual::code_of(level) + 1);
     let flags = u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2;
     put_u8(buffer, flags | u8::from(all_nodes) << 3 | level << 4);
     put_bytes(buffer, handoff.args);

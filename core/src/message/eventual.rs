@@ -190,7 +190,7 @@ pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventu
 fn put_command(buffer: &mut Vec<u8>, command: &Command<'_>) {
     let Command { receiver, life, attempt, place, id, until, .. } = *command;
     put_numbers(buffer, COMMAND, &[receiver.0, life.0, attempt, place, id, until.0]);
-    put_u8(buffer, command.level as u8);
+    put_u8(buffer, code_of(command.level));
     put_proto(buffer, command.proto);
     put_u8(buffer, command.keyspace.0);
     put_bytes(buffer, command.args);
@@ -262,8 +262,16 @@ fn take_command<'a>(
     })
 }
 
+/// The ack levels by their codes. The first one is the default in each release. The last one needs
+/// [`crate::ring::Level::RELEASE_0_8`].
+const LEVELS: [Ack; 4] = [Ack::Reachable, Ack::Majority, Ack::All, Ack::Local];
+
+pub(super) fn code_of(level: Ack) -> u8 {
+    LEVELS.iter().position(|known| *known == level).expect("each level has a code") as u8
+}
+
 pub(super) fn level_of(byte: u8) -> Result<Ack, Malformed> {
-    Ack::ALL.get(usize::from(byte)).copied().ok_or(Malformed)
+    LEVELS.get(usize::from(byte)).copied().ok_or(Malformed)
 }
 
 fn take_head(reader: &mut Reader<'_>) -> Result<SummaryHead, Malformed> {

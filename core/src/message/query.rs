@@ -102,6 +102,14 @@ impl Question<'_> {
     /// Stands for all voters, the leader included, in [`Question::Replicas`] and its answer.
     pub(crate) const ALL_VOTERS: i64 = i64::MAX;
 
+    /// The part of the ticket with which WAITAOF asks for [`Question::Replicas`].
+    pub(crate) const SYNCED_PART: u16 = u16::MAX;
+
+    /// Whether only synced copies count. The replica that answers has one itself.
+    pub(crate) fn needs_sync(&self) -> bool {
+        matches!(self, Self::Replicas { ticket, .. } if ticket.part == Self::SYNCED_PART)
+    }
+
     /// The part that may be too long for one frame.
     pub(crate) fn payload(&self) -> Payload<'_> {
         if let Self::Transaction(order) = self { order.payload() } else { Payload::EMPTY }

@@ -364,6 +364,7 @@ impl Replica {
         self.lease.renew(&mut self.base, context);
         self.propose_batch(context);
         self.base.mark_damage(context);
+        self.queries.sync_log(&mut self.base, context);
     }
 
     /// Commits the entries that a majority has on disk.

@@ -89,7 +89,7 @@ impl Setting {
         let keyspace = name.strip_prefix("ack.").and_then(|number| number.parse().ok());
         if let Some(keyspace) = keyspace.filter(|number| *number < KEYSPACES) {
             let level = Ack::parse(value.as_bytes())
-                .ok_or_else(|| format!("{name} must be local, majority or all"))?;
+                .ok_or_else(|| format!("{name} must be local, reachable, majority or all"))?;
             return Ok(Self::Ack(Keyspace(keyspace), level));
         }
         if let Some(number) = name.strip_prefix("kind.") {
@@ -187,12 +187,20 @@ impl Ring {
                 let most = PartitionId::MOST.0;
                 return Err(format!("partitions: a cluster can create only {most} in its life"));
             }
+            Setting::Ack(_, Ack::Reachable) if self.level < Level::RELEASE_0_8 => {
+                return Err("the ack level reachable needs `ring upgrade`; until then, local has \
+                            that effect in an eventual keyspace"
+                    .into());
+            }
             Setting::Kind(keyspace, kind) => return self.set_kind(keyspace, kind),
             Setting::Partitions(count) => (self.settings.partitions, self.given_up) = (count, None),
             Setting::Factor(factor) => self.settings.factor = factor,
             Setting::GraceS(seconds) => self.settings.grace_s = seconds,
             Setting::LeadersZone(zone) => self.settings.leaders_zone = zone,
-            Setting::Ack(keyspace, level) => self.settings.ack[usize::from(keyspace.0)] = level,
+            Setting::Ack(keyspace, level) => {
+                self.settings.ack[usize::from(keyspace.0)] = level;
+                self.replace_former_default();
+            }
             Setting::MoveMb(megabytes) => self.settings.move_mb = megabytes,
         }
         self.epoch.0 += 1;

@@ -6,14 +6,17 @@ use alloc::vec::Vec;
 
 use super::change::ATOMIC_MULTI_KEY;
 use super::colocate::COLOCATE;
-use super::{Ring, Settings, VIRTUAL_NODES};
+use super::{Ack, Ring, Settings, VIRTUAL_NODES};
 use crate::placement::{Colocation, DEFAULT_VIRTUAL_NODES};
 
 impl Ring {
     /// The settings that differ from their defaults, as RING SET reads them.
     pub fn chosen_settings(&self) -> Vec<(String, String)> {
         let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = self.settings();
-        let usual = Settings::default();
+        let mut usual = Settings::default();
+        for keyspace in self.eventual_keyspaces().iter() {
+            usual.ack[usize::from(keyspace.0)] = Ack::Reachable;
+        }
         let defaults = [Colocation::NONE, Colocation::QUEUES, Colocation::QUEUES_0_4];
         let is_own_list = !defaults.contains(&self.colocation);
         let virtual_nodes = Some(self.virtual_nodes()).filter(|it| *it != DEFAULT_VIRTUAL_NODES);

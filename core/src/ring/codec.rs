@@ -73,7 +73,8 @@ impl Ring {
         put_u32(&mut bytes, *grace_s);
         put_u32(&mut bytes, *move_mb);
         put_list(&mut bytes, leaders_zone.as_slice(), |to, zone| put_bytes(to, zone.as_bytes()));
-        bytes.extend(ack.map(|level| level as u8));
+        let is_unknown = |level| level == Ack::Reachable && self.level < Level::RELEASE_0_8;
+        bytes.extend(ack.map(|level| if is_unknown(level) { Ack::Local } else { level } as u8));
         self.partitioning.put(&mut bytes);
         put_u32(&mut bytes, self.unused.0);
         put_nodes(&mut bytes, &self.paused);
@@ -149,6 +150,8 @@ impl Ring {
         if ring.level >= Level::RELEASE_0_3 {
             ring.take_flags(reader)?;
         }
+        require(ring.level >= Level::RELEASE_0_8 || !ring.settings.ack.contains(&Ack::Reachable))?;
+        ring.replace_former_default();
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
         ring.members.iter().for_each(|(member, _)| is_member[member.node.0 as usize] = true);

@@ -108,7 +108,18 @@ impl Ring {
             self.unused = partitioning.end();
         }
         self.eventual.keyspaces = self.eventual.keyspaces.with(keyspace);
-        self.settings.ack[usize::from(keyspace.0)] = Ack::Local;
+        self.settings.ack[usize::from(keyspace.0)] = Ack::Reachable;
+    }
+
+    /// Below [`Level::RELEASE_0_8`], the ring stores the default of an eventual keyspace as
+    /// `local`. So that level is no choice yet.
+    pub(super) fn replace_former_default(&mut self) {
+        for keyspace in self.eventual.keyspaces.iter() {
+            let level = &mut self.settings.ack[usize::from(keyspace.0)];
+            if *level == Ack::Local && self.level < Level::RELEASE_0_8 {
+                *level = Ack::Reachable;
+            }
+        }
     }
 
     /// A node has handed over its records of a partition.

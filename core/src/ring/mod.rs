@@ -162,6 +162,9 @@ pub enum Ack {
     /// Once all voters have it on disk. It is refused while one of them is not heard. If one fails
     /// just then, the connection is closed. Commands that wait for an element need only a majority.
     All,
+    /// The default of eventual keyspaces: once all replicas that keep up have it on disk. It waits
+    /// a second at most, and never fails for want of replicas. With consensus, it means a majority.
+    Reachable,
 }
 
 impl Ring {
@@ -431,11 +434,11 @@ impl State {
 }
 
 impl Ack {
-    pub(crate) const ALL: [Self; 3] = [Self::Local, Self::Majority, Self::All];
+    pub(crate) const ALL: [Self; 4] = [Self::Local, Self::Majority, Self::All, Self::Reachable];
 
     /// The name for people.
     pub fn name(self) -> &'static str {
-        ["local", "majority", "all"][self as usize]
+        ["local", "majority", "all", "reachable"][self as usize]
     }
 
     /// The level of this name, in any case.

@@ -55,9 +55,9 @@ enum Action {
     /// Finish an upgrade: turn on all features of this release, which rules out a downgrade
     Upgrade,
     /// Change factor (1 to 15, or auto), partitions (1 to 16384, or auto), grace-s, leaders-zone (a
-    /// zone, or any), move-mb, third-replica (on or off), ack.KEYSPACE (local, majority or all),
-    /// kind.KEYSPACE (eventual, while it is empty), colocate (key prefixes with commas, or none),
-    /// atomic-multi-key (yes or no), or virtual-nodes (1 to 1024)
+    /// zone, or any), move-mb, third-replica (on or off), ack.KEYSPACE (local, reachable, majority
+    /// or all), kind.KEYSPACE (eventual, while it is empty), colocate (key prefixes with commas, or
+    /// none), atomic-multi-key (yes or no), or virtual-nodes (1 to 1024)
     Set { name: String, value: String },
 }
 

@@ -24,6 +24,12 @@ impl Disk {
         listing
     }
 
+    /// Whether some file has this text among the bytes that no power cut takes.
+    pub(crate) fn keeps(&self, text: &str) -> bool {
+        let mut files = self.files.iter().filter(|file| file.named);
+        files.any(|file| file.durable.windows(text.len()).any(|bytes| bytes == text.as_bytes()))
+    }
+
     /// Reads a file as a starting node does.
     pub(crate) fn sync_and_read(&mut self, pool: &mut Pool, id: FileId) -> FileContent<'_> {
         self.files.iter_mut().filter(|file| file.id == id).for_each(|file| file.write_back(pool));

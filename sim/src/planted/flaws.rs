@@ -223,6 +223,10 @@ const WITNESSES: &[Witness] = &[
     witness!(SlowQueriesPileUp, "Prompt", "search/slow_queries_end_with_their_clients"),
     witness!(UntilTrustsParts, "ExportFits", "backups/export_until_distrusts_a_log_that_ends_amid_a_write"),
     witness!(HandedReadSeemsOvertaken, "ErrorFits", "reads/a_read_of_another_engine_is_repeated_behind_its_write"),
+    witness!(ReachableIsLocal, "AckIsTrue", "eventual/eventual_acknowledgements_are_true"),
+    witness!(RewritesRunAnywhere, "AckIsTrue", "eventual/eventual_acknowledgements_are_true"),
+    witness!(WaitAofSkipsSync, "AckIsTrue", "replication/wait_counts_synced_and_living_replicas"),
+    witness!(WaitCountsDead, "AckIsTrue", "replication/wait_counts_synced_and_living_replicas"),
 ];
 
 thread_local! {

@@ -123,6 +123,7 @@ impl Parser<'_> {
             "visit" => self.visit()?,
             "catch-up" => self.catch_up()?,
             "fill-disk" => self.fill_disk()?,
+            "judge-acks" => on_world(World::judge_acknowledgements),
             "read-after-wait" => on_world(World::read_after_wait),
             "limit-disk" => {
                 let target = self.target()?;

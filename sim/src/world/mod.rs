@@ -30,6 +30,7 @@ macro_rules! clients {
     };
 }
 
+mod acknowledgements;
 mod catch_up;
 mod delegates;
 mod eventual;

@@ -14,6 +14,7 @@ use crate::trace::{Kind, Party, tell};
 use crate::workload::mixed::not_served;
 use crate::workload::queues::waits_until_end;
 use crate::world::World;
+use crate::world::acknowledgements::check_acknowledgements;
 use crate::world::catch_up::check_catch_up;
 use crate::world::faults::accepted_loss::accept_loss;
 use crate::world::faults::lasting::{abandon_some, leave_links_broken, lose_datagrams};
@@ -79,6 +80,7 @@ impl World {
         accept_loss(self);
         lose_majority(self);
         check_health(self);
+        check_acknowledgements(self);
     }
 
     /// Lets planned and triggered faults happen from now on.

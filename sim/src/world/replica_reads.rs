@@ -57,7 +57,7 @@ impl World {
     }
 
     /// Sends a command from each client, and returns at the moment of the last reply.
-    fn ask_at_once(&mut self, clients: &[usize], words: &[&str]) -> Vec<String> {
+    pub(super) fn ask_at_once(&mut self, clients: &[usize], words: &[&str]) -> Vec<String> {
         for &client in clients {
             self.take_answer(client);
             if self.connection(client).is_some() {

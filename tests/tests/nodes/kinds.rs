@@ -154,7 +154,7 @@ fn only_an_empty_keyspace_becomes_eventual_and_it_never_goes_back() {
     make_eventual(&cluster, "kind.3");
     let shown = status(&cluster);
     assert!(shown.contains("kind.3 eventual") && !shown.contains(note), "{shown}");
-    assert!(shown.contains("partitions 5 to 8") && shown.contains("ack.3 local"), "{shown}");
+    assert!(shown.contains("partitions 5 to 8") && shown.contains("ack.3 reachable"), "{shown}");
     until("an eventual key is written", || client.set::<_, _, ()>("b", 2).ok());
     let refusal = client.set_nx::<_, _, ()>("c", 3).unwrap_err().to_string();
     assert!(refusal.contains("not available in an eventual keyspace"), "{refusal}");

@@ -92,6 +92,7 @@ fn eventual_cell(spec: &'static Spec) -> String {
         match spec.merging_of(&buffer.compose(&mut bytes, &words)) {
             Merging::Nothing => "yes",
             Merging::Assign => "assigns",
+            Merging::Rewrite => "rewrites",
             Merging::Add => "adds",
             Merging::Deadline => "deadline",
             Merging::Refused(_) | Merging::RefusedWith(..) => "refused",

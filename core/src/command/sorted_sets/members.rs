@@ -242,7 +242,11 @@ fn add(
 }
 
 fn merging_of_zadd(args: &Args<'_>) -> Merging {
-    if Options::parse(args).0.increment { Merging::Add } else { Merging::Assign }
+    match Options::parse(args).0 {
+        Options { increment: true, .. } => Merging::Add,
+        it if it.only_add || it.only_raise || it.only_lower => Merging::Rewrite,
+        _ => Merging::Assign,
+    }
 }
 
 /// ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...].

@@ -340,7 +340,10 @@ impl Clients {
                     self.on_connection(asked, &Looked::NotYet, partitions, context);
                 }
             }
-            Scope::Wait => self.parked.waits.begin(asked, context),
+            Scope::Wait => {
+                let has_aof = self.settings.value("appendonly") != Some("no");
+                self.parked.waits.begin(asked, has_aof, context);
+            }
             Scope::WriteRing => self.change_ring(asked, partitions, context),
             Scope::Exec => self.exec(asked, partitions, context),
             Scope::Subscribe(_) | Scope::Unsubscribe(_) => {

@@ -16,6 +16,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::context::Context;
+use crate::dots::Dot;
 use crate::eventual::EventualPartition;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::{Answer, Forward, SubscriberList};
@@ -427,6 +428,22 @@ impl Partitions {
     pub(super) fn lose_sent(&mut self, node: NodeId, context: &mut Context<'_>) {
         context.lines.drop_leaving(node);
         self.each(context, |partition, context| partition.link_reset(node, context));
+    }
+
+    /// A node has synced the writes of an eventual replica up to a dot. That replica has finished
+    /// this turn, so it answers WAITAOF in the next one.
+    pub(super) fn note_holder(
+        &mut self,
+        id: PartitionId,
+        node: NodeId,
+        last: Dot,
+        context: &Context<'_>,
+    ) {
+        let eventual = self.get_mut(id).and_then(|partition| partition.eventual.as_mut());
+        if let Some(replica) = eventual.and_then(|it| it.replica_mut()) {
+            replica.note_holder(node, last);
+            self.arm(id, Some(Instant(context.now.mono.0 + 1)));
+        }
     }
 
     /// Begins a snapshot of the partition that needs the oldest log, if the log is too long.

@@ -9,6 +9,7 @@ use crate::bytes::put_bytes;
 use crate::command::kept_users;
 use crate::config::{Reads, planted};
 use crate::context::Context;
+use crate::entry::{self, Kind};
 use crate::ids::{Index, Keyspace, NodeId, Term};
 use crate::message::{Finding, Query, Question, UserList};
 use crate::replica::base::Base;
@@ -40,6 +41,8 @@ struct WaitingQuery {
     until: Instant,
     /// WAIT must count a piece too, since the reply to its transaction may be out already.
     piece: Option<AwaitedPiece>,
+    /// It is of WAITAOF, and `index` is no entry yet that all replicas sync.
+    lacks_sync: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,6 +98,22 @@ impl Queries {
         self.waiting.len() < most || self.waiting.iter().filter(is_alike).count() < most
     }
 
+    /// Lets the queries of WAITAOF wait for an entry that replicas sync, whatever their settings
+    /// are. That sync covers all earlier entries.
+    #[inline]
+    pub(in crate::replica) fn sync_log(&mut self, base: &mut Base, context: &mut Context<'_>) {
+        for waiting in self.waiting.iter_mut().filter(|it| it.lacks_sync && it.piece.is_none()) {
+            if !base.accepts() || !base.batch.is_empty() {
+                return;
+            }
+            if !base.raft.log.last_entry().is_some_and(entry::needs_sync) {
+                base.propose_entry(Kind::Open, |bytes| entry::demand_sync(bytes), context);
+            }
+            waiting.index = base.raft.log.last();
+            waiting.lacks_sync = false;
+        }
+    }
+
     /// Answers the queries that are ready, and drops those that have waited too long.
     pub(in crate::replica) fn serve(
         &mut self,
@@ -114,6 +133,13 @@ impl Queries {
             if waiting.piece.is_some_and(is_taken) && !base.is_proposing() {
                 waiting.piece = None;
                 waiting.index = base.raft.log.last();
+            }
+            let is_unsynced = waiting.lacks_sync || base.raft.durable() < waiting.index;
+            if is_unsynced && waiting.query.question.needs_sync() {
+                // Each repetition would wait for a later entry, so a slow disk could answer none.
+                let soon = context.now.mono.plus(context.config.timing.retry_pause());
+                waiting.until = waiting.until.max(soon);
+                return leads;
             }
             let over = waiting.until <= context.now.mono;
             let confirmed = leads && waiting.round <= base.raft.confirmed_round();
@@ -217,7 +243,9 @@ impl Replica {
         let may_lack_piece = self.participant.locks().is_some() || may_be_in_batch;
         let is_wait = matches!(query.question, Question::Replicas { .. });
         let piece = (may_lack_piece && is_wait).then_some(AwaitedPiece::Missing);
-        self.queries.waiting.push(WaitingQuery { from, query, index, round, until, piece });
+        let lacks_sync = query.question.needs_sync() && !context.all_sync();
+        let waiting = WaitingQuery { from, query, index, round, until, piece, lacks_sync };
+        self.queries.waiting.push(waiting);
     }
 
     /// Whether this replica may answer a question without leading.
@@ -295,14 +323,14 @@ fn serve_query(
     true
 }
 
-/// The number of other voters that have the log up to `index` on disk.
+/// The number of other voters that run, and have the log up to `index` on disk.
 fn replicas_with(base: &Base, index: Index, context: &Context<'_>) -> i64 {
     let Some(leading) = base.raft.leading() else { return 0 };
     let has = |&&(node, matched): &&_| {
         let has = matched >= index;
         let bug = context.config.bug;
         let has = planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node));
-        base.raft.config().is_voter(node) && has
+        base.raft.config().is_voter(node) && has && context.counts_for_wait(node)
     };
     leading.matched.iter().filter(has).fold(0, |count, _| count + 1)
 }

@@ -40,11 +40,28 @@ fn founders_give_eventual_keyspaces_partitions_of_their_own() {
     let ring = first_ring().with_eventual(KeyspaceSet(0b1001));
     let firsts = [0, 1, 3, 16].map(|it| ring.partitioning_for(Keyspace(it)).first().0);
     assert_eq!(firsts, [3, 1, 3, 1]);
-    assert_eq!(ring.settings().ack[..2], [Ack::Local, Ack::Majority]);
+    assert_eq!(ring.settings().ack[..2], [Ack::Reachable, Ack::Majority]);
     assert_eq!(ring.level(), Level::EVENTUAL);
     assert_eq!(eventual_rows(&ring).filter(|(_, row)| row.reached).count(), 2);
     assert_eq!(Some(ring.partitioning_of(PartitionId(4))), ring.eventual_partitioning());
     assert!(!ring.has_dropped(PartitionId(4)) && !ring.has(PartitionId(5)));
+}
+
+#[test]
+fn local_is_a_choice_only_after_the_upgrade_to_0_8() {
+    let stored = |ring: &Ring| Ring::decode(&ring.encode()).expect("a ring");
+    let set = |ring: &mut Ring, level| ring.set(Setting::Ack(Keyspace(0), level));
+    let mut ring = first_ring().with_eventual(FIRST);
+    let mut of_0_7 = ring.clone();
+    of_0_7.settings.ack[0] = Ack::Local;
+    assert_eq!(ring.encode(), of_0_7.encode());
+    assert!(set(&mut ring, Ack::Reachable).is_err() && set(&mut ring, Ack::Local).is_ok());
+    ring = stored(&ring);
+    ring.apply(&Change::Raise(ring.epoch(), Level::RELEASE_0_8), Bug::None);
+    assert_eq!(stored(&ring).settings().ack[0], Ack::Reachable);
+    assert!(ring.chosen_settings().iter().all(|(name, _)| name != "ack.0"));
+    assert_eq!(set(&mut ring, Ack::Local), Ok(()));
+    assert_eq!(stored(&ring).settings().ack[0], Ack::Local);
 }
 
 #[test]

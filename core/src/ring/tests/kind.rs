@@ -47,7 +47,7 @@ fn a_closed_keyspace_becomes_eventual_for_good() {
     assert!(ring.eventual_keyspaces().is_empty());
     apply(&mut ring, Change::EndClosing(since, Ok(())));
     assert_eq!(ring.partitioning_for(Keyspace(3)).first(), PartitionId(17));
-    assert_eq!((ring.settings().ack[3], ring.wanted_closed()), (Ack::Local, None));
+    assert_eq!((ring.settings().ack[3], ring.wanted_closed()), (Ack::Reachable, None));
     assert_eq!((settle(&mut ring, &[]), ring.is_settled()), (0, true));
     let why = "an eventual keyspace cannot go back: an absent replica may hold writes";
     assert_eq!(set(&mut ring, "kind.3", "consensus"), Err(why.into()));

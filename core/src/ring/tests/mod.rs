@@ -140,7 +140,7 @@ fn impossible_wishes_change_nothing() {
         (set("partitions", "0"), "partitions must be a number from 1 to 16384"),
         (set("partitions", "16385"), "partitions must be a number from 1 to 16384"),
         (set("leaders-zone", "east"), "zone \"east\""),
-        (set("ack.3", "some"), "ack.3 must be local, majority or all"),
+        (set("ack.3", "some"), "ack.3 must be local, reachable, majority or all"),
         (set("ack.16", "all"), "unknown setting \"ack.16\""),
         (ring.set_state(NodeId(2), State::Draining), "without node 2, 2 nodes would hold keys"),
         (ring.set_state(NodeId(9), State::Out), "there is no node 9"),

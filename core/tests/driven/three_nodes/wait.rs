@@ -59,11 +59,34 @@ fn a_short_wait_counts_the_replicas_that_are_up() {
 }
 
 #[test]
-fn wait_without_writes_returns_at_once() {
+fn wait_without_writes_counts_the_replicas_that_run() {
     let mut three = Three::new(8);
     three.run(15_000 * MS);
+    assert_eq!(after(&mut three, 0, &["WAIT", "9", "0"], 10), (":2\r\n".into(), 0));
     three.stop(2);
-    assert_eq!(after(&mut three, 0, &["WAIT", "2", "0"], 10), (":2\r\n".into(), 0));
+    three.run(2_000 * MS);
+    assert_eq!(after(&mut three, 0, &["WAIT", "1", "0"], 10), (":1\r\n".into(), 0));
+    assert_eq!(after(&mut three, 0, &["WAIT", "2", "50"], 60).0, ":1\r\n");
+    assert_eq!(after(&mut three, 0, &["WAIT", "2", "0"], 1_000).0, "");
+    three.start(2);
+    assert_eq!(after(&mut three, 0, &["PING"], 2_000).0, ":2\r\n+PONG\r\n");
+}
+
+#[test]
+fn waitaof_refuses_the_arguments_that_redis_refuses() {
+    let mut three = written(0);
+    for (line, error) in [
+        ("WAITAOF 2 0 10", "value is out of range, value must between 0 and 1"),
+        ("WAITAOF x 0 10", "value is not an integer or out of range"),
+        ("WAITAOF 0 -1 10", "value is out of range, must be positive"),
+        ("WAITAOF 1 x 10", "value is out of range, must be positive"),
+        ("WAITAOF 1 0 -1", "timeout is negative"),
+        ("WAIT 0 9223372036854775807", "timeout is out of range"),
+        ("WAIT +1 1", "value is not an integer or out of range"),
+    ] {
+        let words: Vec<_> = line.split(' ').collect();
+        assert_eq!(three.ask(0, &words), format!("-ERR {error}\r\n"), "{line}");
+    }
 }
 
 #[test]

@@ -66,7 +66,8 @@ fn holds(partition: &Partition, written: &Written, claim: Claim) -> bool {
     let targets = rows.clone().map(|row| row.target.0.count_ones() as usize);
     let target = targets.filter(|nodes| *nodes > 0).min().unwrap_or(1);
     let needed = match claim {
-        Claim::Level(Ack::Local) => 1,
+        // `AckIsTrue` demands more of `reachable`, where it knows that no replica is skipped.
+        Claim::Level(Ack::Local | Ack::Reachable) => 1,
         Claim::Level(Ack::Majority) => target / 2 + 1,
         Claim::Level(Ack::All) => target,
         Claim::Others(count) => count + 1,

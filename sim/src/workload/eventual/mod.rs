@@ -75,7 +75,7 @@ impl Workload for Eventual {
         let changing = workload.changes_kind.then_some((Task::ChangesKind, CHANGING));
         for (task, keyspace) in working.chain(changing).chain([(Task::Probes, KEYSPACES[0])]) {
             let client = clients.add_client();
-            let level = Ack::Local;
+            let level = Ack::Reachable;
             let state =
                 EventualClient { task, keyspace, level, is_spoiled: false, is_served: false };
             self.states[client] = Some(state);
@@ -120,9 +120,9 @@ impl Workload for Eventual {
         let Some(workload) = clients.options.workload.eventual else { return };
         let Some(state) = &mut self.states[client] else { return };
         let chance = &mut clients.machines.chances.eventual;
-        let is_careful = state.task == Task::Works && chance.chance(workload.levels, 100);
-        let careful = if chance.chance(1, 2) { Ack::Majority } else { Ack::All };
-        state.level = if is_careful { careful } else { Ack::Local };
+        let chooses = state.task == Task::Works && chance.chance(workload.levels, 100);
+        let chosen = [Ack::Local, Ack::Majority, Ack::All][chance.index(3)];
+        state.level = if chooses { chosen } else { Ack::Reachable };
         state.is_spoiled = false;
         let keyspace = state.keyspace.0.to_string();
         clients.send_unrecorded(
@@ -130,8 +130,8 @@ impl Workload for Eventual {
             &[b"SELECT", keyspace.as_bytes()],
             EventualAnswer::Prepared,
         );
-        if is_careful {
-            let words: [&[u8]; 3] = [b"CLIENT", b"ACK", careful.name().as_bytes()];
+        if chooses {
+            let words: [&[u8]; 3] = [b"CLIENT", b"ACK", chosen.name().as_bytes()];
             clients.send_unrecorded(client, &words, EventualAnswer::Prepared);
         }
     }

@@ -132,3 +132,11 @@ fn config_names_the_way_out_of_what_it_cannot_do() {
         assert_has(&error.to_string(), way_out);
     }
 }
+
+#[test]
+fn waitaof_needs_an_append_only_file_as_in_redis() {
+    let dir = Dir::new();
+    let server = dir.start("--appendfsync no");
+    assert_eq!(server.ask("set a 1; waitaof 1 0 0; waitaof 0 0 0"), "OK ERR 0 0");
+    assert_eq!(server.ask("config set appendonly yes; set a 2; waitaof 1 0 0"), "OK OK 1 0");
+}

@@ -46,7 +46,8 @@ pub(in crate::engine::clients) fn level_of_flush(asked: &Asked<'_>, context: &Co
     let own = context.sessions.client(asked.ticket.client).and_then(|it| it.connection.ack);
     let keyspaces = context.ring.eventual_keyspaces().iter();
     let levels = keyspaces.map(|keyspace| context.ring.settings().ack[usize::from(keyspace.0)]);
-    own.or(levels.max_by_key(|level| *level as u8)).unwrap_or(Ack::Local)
+    let rank = |level: &Ack| (*level == Ack::All, *level == Ack::Majority, *level != Ack::Local);
+    own.or(levels.max_by_key(rank)).unwrap_or(Ack::Local)
 }
 
 /// An eventual keyspace refuses the commands that it cannot merge.

@@ -75,7 +75,7 @@ impl FormerWriters {
     pub(super) fn reached(&self, client: ClientId, context: &Context<'_>) -> i64 {
         let of = |it: &Former| if context.now.mono < it.until { it.holders.len() } else { 0 };
         let least = self.list.iter().filter(|it| it.concerns(client, context)).map(of).min();
-        least.map_or(i64::MAX, |holders| i64::from(holders.saturating_sub(1) as u32))
+        least.map_or(i64::MAX, |holders| i64::from(holders as u32) - 1)
     }
 
     /// Asks for the copies of a client's writes, if it is time. Returns when to ask again.

@@ -5,6 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
+use crate::command::parse_integer;
 use crate::config::planted;
 use crate::context::Context;
 use crate::dots::Dot;
@@ -13,13 +14,13 @@ use crate::engine::clients::parked::blocking::put_unblocked;
 use crate::engine::clients::parked::former_writers::FormerWriters;
 use crate::engine::partitions::Partitions;
 use crate::eventual::Departure;
-use crate::ids::{ClientId, Index, NodeId, PartitionId, Term};
+use crate::ids::{ClientId, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
 use crate::peers::Peers;
 use crate::resp::Proto;
 use crate::ring::Level;
 use crate::session::Parked;
-use crate::time::{Instant, Span};
+use crate::time::{Instant, Span, WallTime};
 
 /// How long a leader may wait for more replicas before it answers.
 const HOLD: Span = Span::millis(200);
@@ -27,14 +28,20 @@ const LEAST_HOLD: Span = Span::millis(1);
 /// After this time an answer is lost, and the engine asks again.
 const LOST_AFTER: Span = Span::millis(400);
 
+/// Decades, which still fit the clock.
+const MOST_TIMEOUT_MS: u64 = 1 << 40;
+/// Counts leave out the first copy, so this one says that not even that is confirmed.
+const NO_COPY: i64 = -1;
+
+const NO_AOF: &str = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
 const NOT_ON_ALL: &str = "PARTIAL The write is applied on a majority, but";
 
 /// A client that waits for replicas.
 #[derive(Debug)]
 struct Wait {
     ticket: Ticket,
-    /// WAITAOF has another answer.
-    aof: bool,
+    /// For WAITAOF: whether the node says that it has an append-only file.
+    aof: Option<bool>,
     proto: Proto,
     wanted: i64,
     written: Vec<Written>,
@@ -59,7 +66,7 @@ struct Written {
 
 impl Written {
     fn new(partition: PartitionId, now: Instant) -> Self {
-        Self { partition, reached: 0, ask_at: now, is_refused: false }
+        Self { partition, reached: NO_COPY, ask_at: now, is_refused: false }
     }
 }
 
@@ -140,7 +147,7 @@ impl Waits {
         for wait in self.counting.iter_mut().filter(|wait| !wait.is_for_all()) {
             if let Some(written) = wait.written.iter_mut().find(|it| it.partition == id) {
                 written.ask_at = now;
-                wait.of_former = 0;
+                wait.of_former = NO_COPY;
                 self.due = Some(now);
             }
         }
@@ -179,7 +186,7 @@ impl Waits {
         let part = |&partition| Written::new(partition, context.now.mono);
         self.unanswered.push(Wait {
             ticket,
-            aof: false,
+            aof: None,
             proto: Proto::Resp2,
             wanted: Question::ALL_VOTERS,
             written: written.iter().map(part).collect(),
@@ -226,10 +233,12 @@ impl Waits {
     pub(in crate::engine::clients) fn begin(
         &mut self,
         asked: &Asked<'_>,
+        has_aof: bool,
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ticket, proto, .. } = *asked;
-        let (wanted, timeout) = match parse(asked) {
+        let aof = (spec.name == "waitaof").then_some(has_aof);
+        let (wanted, timeout) = match parse(asked, aof, context.now.wall) {
             Ok(parsed) => parsed,
             Err(text) => return context.reply(ticket, proto, |reply| reply.error(text)),
         };
@@ -238,17 +247,22 @@ impl Waits {
         let has_lost_writer = state.has_lost_writer;
         let part = |partition| Written::new(partition, now);
         let written: Vec<Written> = state.written.iter().map(part).collect();
-        let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
-        let aof = spec.name == "waitaof";
-        let wait =
-            Wait { ticket, aof, proto, wanted, written, of_former: 0, until, is_behind: true };
-        if wait.written.is_empty() {
-            let ring = context.ring;
-            let is_eventual = ring.eventual_keyspaces().has(state.connection.keyspace);
-            let factor = if is_eventual { ring.factor() } else { ring.consensus_factor() };
-            wait.reply(i64::from(factor.saturating_sub(1) as u32), context);
-        } else if wanted <= 0 || has_lost_writer {
-            wait.reply(0, context);
+        let until = (timeout > 0).then(|| now.plus(Span::millis(timeout.min(MOST_TIMEOUT_MS))));
+        let of_former = NO_COPY;
+        let mut wait =
+            Wait { ticket, aof, proto, wanted, written, of_former, until, is_behind: true };
+        let has_written = !wait.written.is_empty();
+        if !has_written {
+            wait.count_running(state.connection.keyspace, context);
+        }
+        if has_lost_writer {
+            wait.reply(NO_COPY, context);
+        } else if has_written && wanted == NO_COPY {
+            // The replies to its writes come first. In a large cluster, few settings are known.
+            let is_synced = context.all_sync() && !context.peers.large;
+            wait.reply(if is_synced { 0 } else { NO_COPY }, context);
+        } else if wait.reached(context) >= wait.wanted {
+            wait.reply(wait.reached(context), context);
         } else {
             // Later commands of the client may rely on its writes.
             context.sessions.park(ticket, Parked::Replicas);
@@ -291,7 +305,7 @@ impl Waits {
         reached: i64,
         context: &mut Context<'_>,
     ) {
-        let Some(at) = self.counting.iter().position(|wait| wait.ticket == ticket) else { return };
+        let Some(at) = self.counting.iter().position(|wait| wait.asks_with(ticket)) else { return };
         let wait = &mut self.counting[at];
         // Without a writer, an eventual partition gives this answer at once, and would again.
         let is_whole = context.ring.is_eventual(partition)
@@ -303,7 +317,7 @@ impl Waits {
             }
         }
         self.due = Some(context.now.mono);
-        if wait.reached() >= wait.wanted {
+        if wait.reached(context) >= wait.wanted {
             self.counting.swap_remove(at).end_with_count(context);
         }
         // The answer has freed a place at the leader.
@@ -325,7 +339,7 @@ impl Waits {
             return;
         }
         let soon = context.now.mono.plus(context.config.timing.retry_pause());
-        let wait = self.counting.iter_mut().filter(|wait| wait.ticket == ticket);
+        let wait = self.counting.iter_mut().filter(|wait| wait.asks_with(ticket));
         for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {
             written.ask_at = written.ask_at.min(soon);
             written.is_refused = true;
@@ -398,7 +412,7 @@ impl Waits {
                 if wait.is_for_all() { wait.silent_voter(context).is_some() } else { closing };
             wait.of_former = wait.of_former.max(self.former.reached(wait.ticket.client, context));
             if is_in_vain
-                || wait.reached() >= wait.wanted
+                || wait.reached(context) >= wait.wanted
                 || wait.until.is_some_and(|until| until <= now)
             {
                 wait.end_with_count(context);
@@ -408,7 +422,8 @@ impl Waits {
                 let next = self.former.ask(wait.ticket.client, partitions, context);
                 self.due = self.due.into_iter().chain(next).min();
             }
-            let next = wait.ask(partitions, context);
+            // No answer says that a node with a copy has returned.
+            let next = wait.ask(partitions, context).or(Some(now.plus(HOLD)));
             self.due = self.due.into_iter().chain(next).chain(wait.until).min();
             self.counting.push(wait);
         }
@@ -426,17 +441,29 @@ pub(in crate::engine::clients) fn silent_voter(
     context.ring.row(id).voters().iter().copied().find(|node| !is_heard(*node))
 }
 
-/// Reads the number of replicas and the timeout in milliseconds. `Err` is the text to answer.
-fn parse(asked: &Asked<'_>) -> Result<(i64, u64), &'static str> {
-    let number = |at| -> Option<i64> {
-        asked.args.get(at).and_then(|text| core::str::from_utf8(text).ok()?.parse().ok())
-    };
+/// Reads the wanted count and the timeout in milliseconds. `Err` is the text to answer.
+fn parse(asked: &Asked<'_>, aof: Option<bool>, now: WallTime) -> Result<(i64, u64), &'static str> {
+    let number = |at| parse_integer(asked.args.at(at));
     let last = asked.args.len() - 1;
-    let counts: Option<Vec<i64>> = (1..last).map(number).collect();
-    let counts = counts.ok_or("ERR value is not an integer or out of range")?;
+    let first = number(1).ok_or("ERR value is not an integer or out of range")?;
+    let (local, replicas) = match (aof, first) {
+        (None, _) => (0, first),
+        (Some(_), 0 | 1) => {
+            let replicas = number(2).filter(|replicas| *replicas >= 0);
+            (first, replicas.ok_or("ERR value is out of range, must be positive")?)
+        }
+        (Some(_), _) => return Err("ERR value is out of range, value must between 0 and 1"),
+    };
     let timeout = number(last).ok_or("ERR timeout is not an integer or out of range")?;
     let timeout = u64::try_from(timeout).map_err(|_| "ERR timeout is negative")?;
-    Ok((counts[last - 2].min(Question::ALL_VOTERS - 1), timeout))
+    if timeout.saturating_add(now.0) > i64::MAX.cast_unsigned() {
+        return Err("ERR timeout is out of range");
+    }
+    if local == 1 && aof == Some(false) {
+        return Err(NO_AOF);
+    }
+    let wanted = if replicas > 0 { replicas } else { NO_COPY + local };
+    Ok((wanted.min(Question::ALL_VOTERS - 1), timeout))
 }
 
 impl Wait {
@@ -450,14 +477,36 @@ impl Wait {
         self.ticket.client == client && !self.is_for_all()
     }
 
-    /// The number of other replicas with all writes of the client.
-    fn reached(&self) -> i64 {
-        self.written
-            .iter()
-            .map(|written| written.reached)
-            .min()
-            .unwrap_or_default()
-            .min(self.of_former)
+    /// Whether its questions bear this ticket.
+    fn asks_with(&self, ticket: Ticket) -> bool {
+        Ticket { part: self.ticket.part, ..ticket } == self.ticket
+    }
+
+    /// The client has written nothing, so each replica of its keyspace counts while it runs. It
+    /// waits for no more than there are.
+    fn count_running(&mut self, keyspace: Keyspace, context: &Context<'_>) {
+        let ring = context.ring;
+        let is_eventual = ring.eventual_keyspaces().has(keyspace);
+        let factor = if is_eventual { ring.factor() } else { ring.consensus_factor() };
+        let reached = i64::from(factor.saturating_sub(1) as u32);
+        let part = |partition| Written { reached, ..Written::new(partition, context.now.mono) };
+        self.written = ring.partitioning_for(keyspace).each_partition().map(part).collect();
+        self.of_former = reached;
+        self.wanted = self.wanted.min(reached);
+    }
+
+    /// The number of other replicas that run, and have all writes of the client.
+    fn reached(&self, context: &Context<'_>) -> i64 {
+        let count = |written: &Written| {
+            if self.is_for_all() {
+                return written.reached;
+            }
+            // A node may have died since the answer.
+            let row = context.ring.row(written.partition);
+            let running = row.nodes().filter(|node| context.counts_for_wait(*node)).count();
+            written.reached.min(i64::from(running.saturating_sub(1) as u32))
+        };
+        self.written.iter().map(count).min().unwrap_or_default().min(self.of_former)
     }
 
     /// A silent voter of a partition whose leader has not counted enough replicas.
@@ -469,12 +518,14 @@ impl Wait {
     /// Asks the leaders that have not counted enough replicas. Returns when to ask again.
     fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let now = context.now.mono;
-        let ticket = self.ticket;
+        let needs_sync = planted!(self.aof.is_some(), context.flaw, WaitAofSkipsSync => false);
+        let part = if needs_sync { Question::SYNCED_PART } else { self.ticket.part };
+        let ticket = Ticket { part, ..self.ticket };
         let wanted = self.wanted;
         // Earlier writes of the client may not have reached their leader yet, or may still be lost.
         // Both `start` and `settle` make the wait due again.
         if self.is_behind
-            || !self.is_for_all() && context.sessions.unconfirmed.hurry(Some(ticket), now)
+            || !self.is_for_all() && context.sessions.unconfirmed.hurry(Some(self.ticket), now)
         {
             return None;
         }
@@ -500,7 +551,7 @@ impl Wait {
     }
 
     fn end_with_count(&self, context: &mut Context<'_>) {
-        if self.is_for_all() && self.reached() < self.wanted {
+        if self.is_for_all() && self.reached(context) < self.wanted {
             // The write is applied, so neither its answer nor a refusal would be true.
             context.sessions.discard_next(self.ticket);
             let silent = self.silent_voter(context);
@@ -511,7 +562,7 @@ impl Wait {
                 None => reply.error_format(format_args!("{NOT_ON_ALL} a replica is too slow")),
             });
         }
-        self.end(self.reached(), context);
+        self.end(self.reached(context), context);
     }
 
     /// Answers a wait that has begun.
@@ -524,11 +575,11 @@ impl Wait {
 
     fn reply(&self, reached: i64, context: &mut Context<'_>) {
         context.reply(self.ticket, self.proto, |reply| {
-            if self.aof {
+            if let Some(has_aof) = self.aof {
                 reply.array(2);
-                reply.integer(1);
+                reply.integer(i64::from(has_aof && reached > NO_COPY));
             }
-            reply.integer(reached);
+            reply.integer(reached.max(0));
         });
     }
 }

@@ -132,7 +132,7 @@ fn may_wrap(
         && !spec.builds()
         && !spec.name.starts_with("object|")
         && args.bytes_len() <= MOST_BYTES
-        && (ack == Ack::Majority || !writes(spec))
+        && (matches!(ack, Ack::Majority | Ack::Reachable) || !writes(spec))
 }
 
 /// Keeps a command that is about to be sent, so that it can be sent again.

@@ -173,6 +173,7 @@ impl Clients {
                 }
                 Finding::Holds { node, last } => {
                     self.parked.waits.note_holder(reply.partition, last, node, context);
+                    partitions.note_holder(reply.partition, node, last, context);
                 }
                 Finding::Kept { term, index, kept } => {
                     self.parked.waits.settle(reply.partition, (term, index), kept, context);

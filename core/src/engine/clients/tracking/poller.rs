@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::config::{Fsync, planted};
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::tracking::trackers::Reader;
 use crate::ids::{PartitionId, Term};
@@ -231,8 +231,7 @@ impl Poller {
 /// Whether the leader of a term has all that an earlier one has committed. Without syncs or after
 /// an accepted loss, it may lack entries, and give their versions to other writes.
 fn continues(before: Term, term: Term, context: &Context<'_>) -> bool {
-    let all_sync = context.config.fsync == Fsync::Always && !context.peers.some_skip_syncs;
-    let is_kept = all_sync && before.generation() == term.generation();
+    let is_kept = context.all_sync() && before.generation() == term.generation();
     before == term || planted!(is_kept, context.flaw, NewLeaderClosesTrackers => false)
 }
 

@@ -43,7 +43,7 @@ const ROWS: [Row; 11] = [
     Row { idles: true, ..Row::new("GET, rare", &[], GET) },
     Row::new("READONLY GET", &["READONLY"], GET),
     Row { idles: true, ..Row::new("READONLY GET, rare", &["READONLY"], GET) },
-    Row::new("eventual SET", &["SELECT 1"], SET),
+    Row::new("eventual SET, ack local", &["SELECT 1", "CLIENT ACK local"], SET),
     Row::new("eventual SET, ack majority", &["SELECT 1", "CLIENT ACK majority"], SET),
     Row::new("eventual SET, ack all", &["SELECT 1", "CLIENT ACK all"], SET),
     Row::new("eventual GET", &["SELECT 1"], GET),
