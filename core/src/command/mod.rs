@@ -130,7 +130,9 @@ pub use operation::{
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
 pub(crate) use operation::{BeforeReturn, apply_within, encode_audience, encode_quota, reads_any};
-pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
+pub(crate) use operation::{
+    changes_indexes, consulted, encode_offset, encode_trace_removals, offset_in,
+};
 pub(crate) use operation::{
     encode_retention, first_key, is_seal, is_transaction, names_its_keys, words_of, written_in,
 };

@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u16, put_u32, put_u64};
 use crate::command::RING_IMPORT;
-use crate::command::across::{LOCKED, Step, refuses_locked};
+use crate::command::across::{LOCKED, Step, each_command, refuses_locked};
 use crate::command::audience::{self, Update};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
@@ -301,6 +301,15 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
 /// Whether an operation may change the users of the cluster.
 pub fn writes_users(op: &[u8]) -> bool {
     is_import(op) || command_of(op).is_some_and(|command| command.keyspace == Keyspace::USERS)
+}
+
+/// Whether an operation has FT.CREATE or FT.DROPINDEX.
+pub(crate) fn changes_indexes(op: &[u8]) -> bool {
+    let mut changes = command_of(op).is_some_and(|command| command.spec.changes_indexes());
+    if let Ok(Step::Finish(_, piece)) = Step::take(op) {
+        each_command(piece.calls(), |command| changes |= command.spec.changes_indexes());
+    }
+    changes
 }
 
 /// Whether an operation copies keys from another partition.

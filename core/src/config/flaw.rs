@@ -385,6 +385,10 @@ pub enum Flaw {
     WaitAofSkipsSync,
     /// WAIT counts replicas whose nodes have died.
     WaitCountsDead,
+    /// A node takes writes while a search index loads.
+    WritePassesIndexLoad,
+    /// After a start, a replica builds its indexes as if they had just been created.
+    OldIndexSeemsNew,
 }
 
 impl Flaw {

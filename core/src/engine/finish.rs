@@ -16,6 +16,7 @@ impl Engine {
         let context = &mut shared.context(out);
         context.sessions.send_refusals(context.flaw, context.out);
         disk.check(heartbeats, partitions, context);
+        clients.checks.index_loads.review(partitions, context);
         if heartbeats.tick(partitions, context) {
             Disk::give_way(partitions, context);
             strays.hand_back(partitions, context);
@@ -139,6 +140,7 @@ impl Engine {
         sooner(clients.memory.wake, "memory");
         sooner(clients.idle.wake(), "silence");
         sooner(clients.users.wake(now), "users");
+        sooner(clients.checks.index_loads.wake(now), "index");
         sooner(shared.lines.wake(now), "long message");
         sooner(clients.parked.waits.wake(), "wait");
         sooner(shared.sessions.unconfirmed.wake(), "local write");

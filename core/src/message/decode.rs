@@ -333,6 +333,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         unlinked: reader.bytes()?,
         skips_syncs: false,
         builds_index: false,
+        loads_index: false,
         disk: None,
         lives: None,
     };
@@ -340,12 +341,13 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
     if reader.is_empty() {
         return Ok(heartbeat);
     }
-    let flags @ 1..=15 = reader.u8()? else { return Err(Malformed) };
+    let flags @ 1..=31 = reader.u8()? else { return Err(Malformed) };
     let disk = (flags & 2 != 0).then(|| take_disk_report(reader)).transpose()?;
     let lives = (flags & 4 != 0).then(|| take_lives_report(reader)).transpose()?;
     Ok(Heartbeat {
         skips_syncs: flags & 1 != 0,
         builds_index: flags & 8 != 0,
+        loads_index: flags & 16 != 0,
         disk,
         lives,
         ..heartbeat

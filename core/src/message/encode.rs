@@ -246,7 +246,8 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     let flags = u8::from(heartbeat.skips_syncs)
         | u8::from(heartbeat.disk.is_some()) << 1
         | u8::from(heartbeat.lives.is_some()) << 2
-        | u8::from(heartbeat.builds_index) << 3;
+        | u8::from(heartbeat.builds_index) << 3
+        | u8::from(heartbeat.loads_index) << 4;
     if flags != 0 {
         put_u8(buffer, flags);
     }

@@ -38,6 +38,8 @@ pub(crate) enum Memo<'a> {
     Permit(NodeId, Permit),
     /// The bytes on disk of the sender's incomplete snapshots.
     UnderWay(u64),
+    /// Whether a partition of the sender waits for a search index to load.
+    AwaitsIndex(bool),
 }
 
 pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
@@ -55,6 +57,7 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
         Memo::NeedsDisks(id) => (10, 0, id.0.into(), &[]),
         Memo::Permit(node, _) => (11, 0, node.0.into(), &[]),
         Memo::UnderWay(bytes) => (12, 0, bytes, &[]),
+        Memo::AwaitsIndex(waits) => (13, waits.into(), 0, &[]),
     };
     let start = begin(buffer, MEMO);
     put_u8(buffer, kind);
@@ -88,6 +91,7 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
             Memo::Permit(NodeId(node.try_into().map_err(|_| Malformed)?), Permit::take(reader)?)
         }
         (12, 0, bytes, []) => Memo::UnderWay(bytes),
+        (13, waits, 0, []) => Memo::AwaitsIndex(flag(waits)?),
         _ => return Err(Malformed),
     })
 }

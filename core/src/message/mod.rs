@@ -204,6 +204,8 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) skips_syncs: bool,
     /// One of its replicas builds a search index, which needs the level of release 0.7.
     pub(crate) builds_index: bool,
+    /// One of its leaders loads a search index, which needs the level of release 0.8.
+    pub(crate) loads_index: bool,
     /// Sum over the partitions it leads and the receiver holds of a hash of (partition, term).
     pub(crate) leads: u64,
     /// The epoch of its ring.

@@ -54,6 +54,8 @@ pub(crate) struct Peer {
     pub(crate) hears: bool,
     /// Reports that it builds a search index, so it would keep queries waiting as a leader.
     pub(crate) builds_index: bool,
+    /// Reports that one of its leaders loads a search index.
+    pub(crate) loads_index: bool,
     /// Reports that the cluster has users.
     pub(crate) users: bool,
     /// The node may be gone, because its connection was lost: its next silence counts sooner.
@@ -139,6 +141,9 @@ pub(crate) struct Peers {
     pub(crate) own_lives: OwnLives,
     /// This node knows of users of the cluster.
     pub(crate) has_users: bool,
+    /// A leader here loads a search index. Another node has just reported the same.
+    pub(crate) loads_index: bool,
+    pub(crate) has_new_load: bool,
     /// Some node acknowledges entries before they are synced, or has done so. Then a leader may
     /// lack committed entries, whatever this node does.
     pub(crate) some_skip_syncs: bool,
@@ -183,6 +188,7 @@ impl Peers {
             disk: PeerDisk::default(),
             hears: true,
             builds_index: false,
+            loads_index: false,
             users: false,
             doubted: false,
             crashed: false,

@@ -48,7 +48,8 @@ impl Raft {
                 && !follower.is_spared()
                 && follower.state == State::Pipeline
         };
-        let rank = |follower: &&Progress| (follower.disk == Disk::Free, follower.matched);
+        let answers_queries = |node| context.peers.peer(node).is_some_and(|it| !it.builds_index);
+        let rank = |it: &&Progress| (it.disk == Disk::Free, answers_queries(it.node), it.matched);
         let best = leading.progress.iter().filter(fit).max_by_key(rank);
         let Some(to) = best.map(|follower| follower.node) else {
             return false;

@@ -5,15 +5,21 @@
 //!
 //! **Invariant: no entry waits for more than one key of a scan, or for memory.** An index that does
 //! not fit is emptied, and the keys are served as before.
+//!
+//! After a start or a snapshot, a replica *loads* the indexes that the cluster had. The engine
+//! holds writes back while queries wait for that.
 
 use alloc::boxed::Box;
 
-use crate::command::SEARCH_STEPS_AN_ITEM;
+use crate::bytes::Reader;
+use crate::command::{self, SEARCH_STEPS_AN_ITEM};
 use crate::config::planted;
 use crate::context::{Context, Done};
+use crate::entry::{self, Kind};
+use crate::ids::{Index, Term};
 use crate::outputs::Work;
-use crate::replica::Replica;
-use crate::store::{IndexState, Store, Upkeep};
+use crate::replica::{Base, Replica};
+use crate::store::{INDEXES, IndexState, Store, Upkeep};
 use crate::time::{Instant, Span};
 
 /// Scans wait this long for memory, which eviction may free. Writes may be refused meanwhile.
@@ -30,6 +36,15 @@ pub(super) struct Indexing {
     stalled_since: Option<Instant>,
     /// When to try the starved indexes again.
     retry_at: Option<Instant>,
+    /// Whether entries from before the start are unapplied, and an index waits for them.
+    is_replaying: bool,
+    /// The last entry that was searched for an FT.CREATE, and whether one was found.
+    searched: Index,
+    has_logged_index: bool,
+    /// A term, and until when a commit in it is expected.
+    awaited: Option<(Term, Instant)>,
+    /// No further handover begins before this time.
+    hands_over_at: Instant,
 }
 
 impl Indexing {
@@ -53,6 +68,33 @@ impl Indexing {
             self.retry_at.get_or_insert(now.plus(RETRY_EVERY));
         }
         room > 0
+    }
+
+    /// Whether the keys have an index, or an unapplied entry defines one.
+    fn expects_index(&mut self, base: &Base) -> bool {
+        let log = &base.raft().log;
+        let has_index = |index| {
+            let entry = log.entry(index).and_then(|(_, bytes)| entry::decode(bytes).ok());
+            let Some(batch) = entry.filter(|it| it.kind == Kind::Batch) else { return false };
+            let mut reader = Reader::new(batch.body);
+            let operations = || entry::take_operation(&mut reader).ok().flatten();
+            core::iter::from_fn(operations).any(|it| command::changes_indexes(it.bytes))
+        };
+        let mut unseen = (self.searched.max(base.applied()).next().0..=log.last().0).map(Index);
+        self.searched = log.last();
+        let has_catalog = base.store.get(INDEXES).is_some();
+        self.has_logged_index = self.has_logged_index || !has_catalog && unseen.any(has_index);
+        has_catalog || self.has_logged_index
+    }
+
+    /// Whether entries are being applied, or may be soon. Without a majority, nothing loads.
+    fn expects_commit(&mut self, base: &Base, context: &Context<'_>) -> bool {
+        let now = context.now.mono;
+        let term = base.raft().term();
+        self.awaited.take_if(|(awaited, _)| *awaited != term);
+        let until = now.plus(context.config.timing.patience);
+        let (_, until) = *self.awaited.get_or_insert((term, until));
+        now < until || base.applied() < base.raft().commit()
     }
 }
 
@@ -113,7 +155,44 @@ impl Replica {
 
     /// Whether it would keep queries waiting if it led now.
     pub(crate) fn builds_index(&self) -> bool {
-        self.base.store.has_search_index_in(IndexState::Building)
+        self.indexing.is_replaying || self.base.store.has_search_index_in(IndexState::Building)
+    }
+
+    /// Whether it has yet to complete an index that the cluster had before this store.
+    pub(crate) fn loads_index(&self) -> bool {
+        self.indexing.is_replaying || self.base.store.has_loading_index()
+    }
+
+    /// Notices how far the load is.
+    pub(crate) fn review_load(&mut self, context: &Context<'_>) {
+        let Self { base, indexing, lag, .. } = self;
+        let raft = base.raft();
+        // An entry of this term may be old too, if the replica was down for long.
+        let is_current = raft.leads() || lag.is_close(context.now.mono);
+        if is_current && raft.log.term(base.applied()) == Some(raft.term()) {
+            base.store.note_caught_up();
+            indexing.has_logged_index = false;
+        }
+        indexing.is_replaying = !base.store.has_met_old_indexes()
+            && indexing.expects_commit(base, context)
+            && indexing.expects_index(base);
+    }
+
+    /// A leader that scans for a load gives way to a voter that can answer. Returns whether it has
+    /// begun to.
+    pub(crate) fn hand_over_load(&mut self, context: &mut Context<'_>) -> bool {
+        let now = context.now.mono;
+        let scans = self.base.raft().leads() && self.base.store.has_loading_index();
+        if !scans || now < self.indexing.hands_over_at {
+            return false;
+        }
+        let mut voters = self.base.raft().config().voters.clone();
+        voters.retain(|node| context.peers.peer(*node).is_some_and(|peer| !peer.builds_index));
+        let has_begun = voters.into_iter().any(|node| self.hand_back(node, context));
+        if has_begun {
+            self.indexing.hands_over_at = now.plus(context.config.timing.patience);
+        }
+        has_begun
     }
 }
 

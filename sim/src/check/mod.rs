@@ -70,8 +70,9 @@ pub use answers::{
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 pub(crate) use answers::{
-    full_refuses, guarded, hard_limit, one_server, read_after_wait, retry_is_safe, short_cursors,
-    sizes, stays_connected, strictly_serializable, timers, ttl_kept, victims,
+    full_refuses, guarded, hard_limit, load_holds_writes, one_server, read_after_wait,
+    retry_is_safe, short_cursors, sizes, stays_connected, strictly_serializable, timers, ttl_kept,
+    victims,
 };
 pub(crate) use cluster::{
     arrivals_fit, catches_up, index_is_derived, majority_goes_on, older_node, short_turns,

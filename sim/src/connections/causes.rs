@@ -32,6 +32,9 @@ impl Clients<'_> {
                 self.report_violation(error_fits::NAME, format!("client {client}: {what}"));
             }
         }
+        if reply[0] != b'-' {
+            self.check_loads(client, reply);
+        }
         if name == Some("select") {
             self.connections.features.selected(client, reply);
         }
@@ -93,6 +96,9 @@ impl Clients<'_> {
             Seen::RingOutage => self.has_had_outage(node, PartitionId::RING, earlier),
             Seen::RingUnsaved => self.has_been_saving_ring(client, earlier),
             Seen::UsersOutOfReach => self.are_users_out_of_reach(client, pending),
+            Seen::IndexLoad => {
+                self.connections.loads.may_have_held(earlier.saturating_sub(self.time_to_notice()))
+            }
             Seen::NoReplica => eventual.any(|id| self.has_lacked_replicas(node, *id, sent.0)),
             Seen::ReplicaLost => eventual.any(|id| self.has_lost_replica(node, *id, sent.0)),
             Seen::ReplicaBehind => eventual

@@ -11,6 +11,7 @@ mod features;
 mod full_refuses;
 mod harm;
 mod idle;
+mod loads;
 mod model;
 mod outages;
 mod rare_states;
@@ -71,6 +72,7 @@ pub(crate) struct Connections {
     harm: harm::Harm,
     incidents: Incidents,
     readiness: readiness::Readiness,
+    loads: crate::check::load_holds_writes::Loads,
     cursors: ShortCursors,
     followed: Followed,
     ambush: Ambush,
@@ -304,6 +306,7 @@ impl Connections {
             serializable: StrictlySerializable::default(),
             incidents: Incidents::default(),
             readiness: readiness::Readiness::default(),
+            loads: <_>::default(),
             cursors: ShortCursors::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),

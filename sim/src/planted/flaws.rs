@@ -220,6 +220,8 @@ const WITNESSES: &[Witness] = &[
     witness!(SearchSkipsFailedPartition, "QueryEqualsScan", "search/a_search_fails_without_one_partition"),
     witness!(DroppedIndexResharded, "AsModelled", "search/the_last_index_is_dropped_during_a_resharding"),
     witness!(IndexLeavesUpdateOpen, "IndexIsDerived", "search/a_long_text_is_indexed_over_many_turns"),
+    witness!(WritePassesIndexLoad, "LoadHoldsWrites", "search/a_logged_index_loads_too"),
+    witness!(OldIndexSeemsNew, "LoadHoldsWrites", "search/a_logged_index_loads_too"),
     witness!(SlowQueriesPileUp, "Prompt", "search/slow_queries_end_with_their_clients"),
     witness!(UntilTrustsParts, "ExportFits", "backups/export_until_distrusts_a_log_that_ends_amid_a_write"),
     witness!(HandedReadSeemsOvertaken, "ErrorFits", "reads/a_read_of_another_engine_is_repeated_behind_its_write"),

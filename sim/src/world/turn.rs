@@ -253,6 +253,7 @@ impl World {
             self.report_violation(index_is_derived::NAME, what);
         }
         clients!(self).follow_logs(node, thread, turns.is_multiple_of(COMPARE_EVERY));
+        clients!(self).follow_loads(node, thread);
         clients!(self).follow_logins((node, thread), &out.events);
         if self.options.workload.collections > 0 && turns.is_multiple_of(COMPARE_EVERY) {
             count_pages(node, thread, &mut clients!(self));

@@ -130,6 +130,31 @@ fn a_search_at_another_node_sees_each_write_through_kills_and_a_resharding() {
 }
 
 #[test]
+fn after_a_restart_no_write_succeeds_before_the_index_answers() {
+    const DOCUMENTS: u64 = 3_000;
+    let mut cluster = Cluster::start(1, &["--partitions=4", "--fsync=never"]);
+    let mut writes = redis::pipe();
+    for number in 0..DOCUMENTS {
+        let words: Vec<_> = (0..30).map(|word| format!("w{}", number + word)).collect();
+        writes.hset(format!("doc:{number}"), "text", words.join(" "));
+    }
+    writes.add_command(command("FT.CREATE docs PREFIX 1 doc: SCHEMA text TEXT"));
+    writes.exec(&mut client(&cluster, 0)).unwrap();
+    cluster.stop(0);
+
+    // A query that meets the scan fails soon.
+    cluster.set_arguments(0, &["--partitions=4", "--patience-ms=100"]);
+    cluster.restart(0);
+    let client = &mut client(&cluster, 0);
+    until("a write succeeds", || command("SET a 1").exec(client).ok());
+    let (count,): (u64,) = until("a query succeeds", || {
+        let reply = command("FT.SEARCH docs * LIMIT 0 0").query(client);
+        reply.inspect_err(|it| assert!(!it.to_string().contains("being built"), "{it}")).ok()
+    });
+    assert_eq!(count, DOCUMENTS);
+}
+
+#[test]
 fn an_undone_flush_brings_the_indexes_back() {
     let cluster = Cluster::start_steady(1, &["--partitions=4"]);
     let client = &mut client(&cluster, 0);

@@ -28,8 +28,7 @@ const EXISTS: u8 = 8;
 pub(super) enum Finding<'a> {
     /// Nothing but the identity.
     Exists,
-    /// The index answers no query yet. This percentage of it is built.
-    Building(u8),
+    Building(Building),
     Description(Description),
     /// The reply to the client follows.
     Page,
@@ -41,6 +40,26 @@ pub(super) enum Finding<'a> {
     /// A hit of the plan has another version by now.
     Changed,
     Keys(Vec<&'a [u8]>),
+}
+
+/// An index that answers no query yet. The one that is furthest behind is the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Building {
+    pub(super) percent: u8,
+    /// Whether it is being built again. Release 0.7 neither sends nor reads this.
+    pub(super) is_load: bool,
+}
+
+impl Building {
+    /// Replies with the error of a command that has waited in vain.
+    pub(crate) fn put(self, reply: &mut Reply<'_>) {
+        let why = if self.is_load {
+            "LOADING The search index is being built again"
+        } else {
+            "TRYAGAIN The index is being built"
+        };
+        reply.error_format(format_args!("{why}: {}% done", self.percent));
+    }
 }
 
 /// The fingerprint of a definition in 8 bytes, and then its prefixes.
@@ -94,7 +113,7 @@ impl<'a> Finding<'a> {
 
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Self::Building(percent) => out.extend([BUILDING, *percent]),
+            Self::Building(it) => out.extend([BUILDING, it.percent, it.is_load.into()]),
             Self::Description(description) => {
                 put_u8(out, DESCRIPTION);
                 description.encode(out);
@@ -123,7 +142,9 @@ impl<'a> Finding<'a> {
     fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
         Ok(match reader.u8()? {
-            BUILDING => Self::Building(reader.u8()?),
+            BUILDING => {
+                Self::Building(Building { percent: reader.u8()?, is_load: reader.u8() == Ok(1) })
+            }
             DESCRIPTION => Self::Description(Description::decode(reader)?),
             EXISTS => Self::Exists,
             PAGE => Self::Page,

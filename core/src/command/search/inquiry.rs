@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 use driftless_search::{Hit, Ranking, Request, Statistics};
 
 use crate::bytes::Malformed;
-use crate::command::search::finding::{Finding, Report};
+use crate::command::search::finding::{Building, Finding, Report};
 use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
@@ -102,8 +102,8 @@ pub(crate) enum Next {
     Slow,
     /// The same after a pause, because their engines are all busy with other slow queries.
     Busy,
-    /// It begins again after a pause, because only this percentage of the index is built.
-    Building(u8),
+    /// It begins again after a pause, because the index is not complete.
+    Building(Building),
     /// The same, because the index was created or dropped during the inquiry.
     Replaced,
     /// Its user lacks the rights on some keys of the index.
@@ -315,11 +315,11 @@ impl Inquiry {
             return Ok(Next::Denied);
         }
         let built = reports.iter().filter_map(|report| match report.finding {
-            Finding::Building(percent) => Some(percent),
+            Finding::Building(building) => Some(building),
             _ => None,
         });
         match built.min() {
-            Some(percent) => Ok(Next::Building(percent)),
+            Some(building) => Ok(Next::Building(building)),
             None => self.advance(reports, args),
         }
     }

@@ -115,6 +115,11 @@ impl Spec {
         matches!(self.id, CREATE | DROP)
     }
 
+    /// Whether it is FT.DROPINDEX.
+    pub(crate) fn drops_index(&self) -> bool {
+        self.id == DROP
+    }
+
     /// Whether it reads indexes. The engine of its client runs it, as an [`Inquiry`].
     pub(crate) fn queries_indexes(&self) -> bool {
         self.is_of_search() && !self.has(WRITE)

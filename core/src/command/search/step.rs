@@ -9,7 +9,7 @@ use driftless_json::Steps;
 use driftless_search::{Error, Moment, Query, Request, Statistics};
 
 use crate::command::run::{Done, Run, Stop, View};
-use crate::command::search::finding::Finding;
+use crate::command::search::finding::{Building, Finding};
 use crate::command::search::info::{Description, Failure};
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
@@ -63,11 +63,13 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
             Finding::Exists.put(index, 0, reply);
             return Ok(());
         }
-        _ if matches!(plan, Plan::Describe) => {}
+        // Programs name their next key by the number of documents.
+        _ if matches!(plan, Plan::Describe) && !index.is_loading() => {}
         IndexState::Ready => {}
         IndexState::OutOfMemory => return Err(NO_MEMORY.into()),
         IndexState::Building => {
-            Finding::Building(index.percent()).put(index, 0, reply);
+            let building = Building { percent: index.percent(), is_load: index.is_loading() };
+            Finding::Building(building).put(index, 0, reply);
             return Ok(());
         }
     }

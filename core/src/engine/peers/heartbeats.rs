@@ -180,6 +180,7 @@ impl Heartbeats {
             skips_syncs: context.config.fsync != Fsync::Always
                 && planted!(knows_syncs, context.flaw, MessageAboveLevel => true),
             builds_index: self.builds_index,
+            loads_index: peers.loads_index,
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
             wall: self.wall,
@@ -298,6 +299,7 @@ impl Heartbeats {
         peer.hears = heartbeat.hears;
         peer.users = heartbeat.users;
         peer.builds_index = heartbeat.builds_index;
+        peer.loads_index = heartbeat.loads_index;
         peer.doubted = false;
         let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
         // Messages from before this process began are no loss.
@@ -341,6 +343,7 @@ impl Heartbeats {
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
+        context.peers.has_new_load |= heartbeat.loads_index;
         context.peers.some_skip_syncs |= heartbeat.skips_syncs;
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
         let own = Now { mono: now, wall: self.wall };

@@ -61,6 +61,9 @@ pub(super) struct Indexes {
     has_backlog: bool,
     /// Whether any table is watched, or anything is `retired`.
     is_active: bool,
+    /// Whether the store has reached the present of its log. An index that it meets before that is
+    /// no new one: it *loads*.
+    has_caught_up: bool,
     /// Those that are dropped. Freeing them would take longer than a turn may.
     retired: Vec<Contents>,
 }
@@ -77,6 +80,11 @@ impl Indexes {
 impl SearchIndex {
     pub(crate) fn state(&self) -> IndexState {
         self.progress.state()
+    }
+
+    /// Whether it is being built again, after a start or from a snapshot.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.progress.is_loading()
     }
 
     /// How much of its scan is done.

@@ -32,11 +32,21 @@ pub(super) struct Scan {
     visited: u64,
     /// The visited keys that have yet to be added.
     found: Vec<Vec<u8>>,
+    /// Whether the index is older than its store, so that clients rely on it.
+    is_load: bool,
 }
 
 impl Progress {
     pub(super) fn begin() -> Self {
-        Self::Scanning(Scan { cursor: Some(0), visited: 0, found: Vec::new() })
+        Self::begin_as(false)
+    }
+
+    pub(super) fn begin_as(is_load: bool) -> Self {
+        Self::Scanning(Scan { cursor: Some(0), visited: 0, found: Vec::new(), is_load })
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        matches!(self, Self::Scanning(scan) if scan.is_load)
     }
 
     pub(super) fn state(&self) -> IndexState {

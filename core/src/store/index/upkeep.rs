@@ -61,6 +61,21 @@ impl Store {
         self.indexes.all.iter().any(|index| index.state() == state)
     }
 
+    /// Whether any search index [is loading](SearchIndex::is_loading).
+    pub(crate) fn has_loading_index(&self) -> bool {
+        self.indexes.all.iter().any(SearchIndex::is_loading)
+    }
+
+    /// Whether an index that it meets from now on is a new one.
+    pub(crate) fn has_met_old_indexes(&self) -> bool {
+        self.indexes.has_caught_up
+    }
+
+    /// All entries that are older than this store are applied.
+    pub(crate) fn note_caught_up(&mut self) {
+        self.indexes.has_caught_up |= self.follows_catalog();
+    }
+
     /// Follows the catalog and the noted keys, and goes on with scans.
     pub(crate) fn keep_indexes(&mut self, upkeep: Upkeep) {
         assert!(!self.has_open_journal(), "no index sees half of a write");
@@ -72,7 +87,7 @@ impl Store {
             self.indexes.retired.extend(all.drain(..).map(|index| index.contents));
         }
         if was_cleared || self.has_new_catalog() {
-            all = self.follow_catalog(all);
+            all = self.follow_catalog(all, upkeep.flaw);
         }
         self.indexes.catalog_digest = self.digest_of(INDEXES.keyspace);
         self.drain(&mut all, upkeep);
@@ -170,7 +185,8 @@ impl Store {
     }
 
     /// The indexes of the catalog. Those among the `old` ones stay as they are.
-    fn follow_catalog(&mut self, mut old: Vec<SearchIndex>) -> Vec<SearchIndex> {
+    fn follow_catalog(&mut self, mut old: Vec<SearchIndex>, flaw: Flaw) -> Vec<SearchIndex> {
+        let is_load = planted!(!self.indexes.has_caught_up, flaw, OldIndexSeemsNew => false);
         self.indexes.catalog_version = self.get(INDEXES).map(|value| value.version);
         let mut all = Vec::new();
         for stored in Catalog::of(self).0 {
@@ -181,7 +197,7 @@ impl Store {
                 all.push(SearchIndex {
                     stored: Arc::new(stored),
                     contents,
-                    progress: Progress::begin(),
+                    progress: Progress::begin_as(is_load),
                 });
             }
         }

@@ -55,6 +55,8 @@ pub(crate) enum Seen {
     RingUnsaved,
     /// Its engine has waited for the users since its start, and their partition had an outage.
     UsersOutOfReach,
+    /// A replica without another leader has built an index, or has not caught up with its log.
+    IndexLoad,
     /// Each replica of its eventual partition was down, slow, filling or cut off from its node.
     NoReplica,
     /// One of them was, or it was cut off from another one.
@@ -105,12 +107,12 @@ pub(crate) enum Seen {
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 24] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 25] = {
     use Seen::{
         AnyOutage, ClientsCrowded, DiskAwaited, EarlierOutage, ForwardLost, FullQueue, Idle,
-        KindChange, LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica, NodeFull,
-        NodeMissed, Outage, QueueError, RecordLost, ReplicaBehind, ReplicaLost, RingOutage,
-        RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable,
+        IndexLoad, KindChange, LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica,
+        NodeFull, NodeMissed, Outage, QueueError, RecordLost, ReplicaBehind, ReplicaLost,
+        RingOutage, RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable,
         UsersOutOfReach, Write,
     };
     [
@@ -168,6 +170,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 24] = {
                 &[LongWait, FullQueue],
             ],
         ),
+        ("LOADING The search", &[&[IndexLoad]]),
         ("LOADING", &[&[UsersOutOfReach]]),
         ("UNKNOWN The leader was lost", &[&[Outage], &[Switch]]),
         (
@@ -256,6 +259,7 @@ mod tests {
     fn faults_elsewhere_explain_no_error() {
         for (error, cause) in [
             ("-LOADING the users", Seen::UsersOutOfReach),
+            ("-LOADING The search indexes", Seen::IndexLoad),
             ("-CLUSTERDOWN No majority of the replicas", Seen::ReplicaLost),
             ("-TRYAGAIN The ring cannot raise", Seen::RingOutage),
         ] {

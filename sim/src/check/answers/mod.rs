@@ -15,6 +15,7 @@ pub(crate) mod guarded;
 pub(crate) mod hard_limit;
 pub mod heard;
 pub mod linearizable;
+pub(crate) mod load_holds_writes;
 pub(crate) mod log_pace;
 pub mod one_holder;
 pub mod one_moment;

@@ -8,6 +8,7 @@ pub(super) mod eventual;
 pub(super) mod founding;
 mod full;
 mod large;
+mod loading;
 pub(super) mod migration;
 mod order;
 pub(super) mod raising;
@@ -39,6 +40,7 @@ use crate::session::{COMMAND_BYTES, Client, Kind};
 
 use founding::Founding;
 use full::RoomCheck;
+use loading::IndexLoads;
 use migration::OtherWriters;
 use order::Order;
 use raising::Raising;
@@ -157,6 +159,7 @@ impl<'a> Offered<'a> {
 pub(in crate::engine) struct Checks {
     founding: Founding,
     pub(super) returning: Returning,
+    pub(in crate::engine) index_loads: IndexLoads,
     pub(super) other_writers: OtherWriters,
     pub(in crate::engine) raising: Raising,
     room: RoomCheck,
@@ -178,6 +181,7 @@ impl Checks {
         Self {
             founding: Founding::default(),
             returning: Returning::default(),
+            index_loads: IndexLoads::default(),
             other_writers: OtherWriters::default(),
             raising: Raising::default(),
             room: RoomCheck::default(),
@@ -201,6 +205,7 @@ impl Checks {
         check_pause(command, partitions, context)?;
         self.founding.check(command, context)?;
         self.returning.check(command, users, partitions, context)?;
+        self.index_loads.check(command, partitions, context)?;
         self.other_writers.check(command, partitions, context)?;
         self.raising.check_level(command, context)?;
         self.room.check(command, partitions, context)?;

@@ -30,6 +30,8 @@ pub(in crate::engine::clients) enum Bar {
     NoFounding(Missing),
     /// The users are known, but it needs the founded ring.
     Unfounded(Missing),
+    /// It writes while a search index loads.
+    IndexLoad,
     /// Its user lacks the right.
     Denied(Denied),
     /// An eventual keyspace refuses it.
@@ -86,6 +88,9 @@ impl Bar {
             )),
             Self::Loading => {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
+            }
+            Self::IndexLoad => {
+                reply.error("LOADING The search indexes are being built again: try again later");
             }
             Self::NoFounding(missing) => missing.put("LOADING", reply),
             Self::Unfounded(missing) => missing.put("TRYAGAIN", reply),

@@ -164,11 +164,7 @@ impl Searches {
                 search.rest(context.now.mono);
                 None
             }
-            Next::Building(percent) => search.pause(context, |reply| {
-                reply.error_format(format_args!(
-                    "TRYAGAIN The index is being built: {percent}% done"
-                ));
-            }),
+            Next::Building(building) => search.pause(context, |reply| building.put(reply)),
             Next::Replaced => search.pause(context, |reply| reply.error(REPLACED)),
             Next::Denied => Some(search.failure(search.deny(refusals, context))),
             Next::Drop => return Some(search.command),

@@ -90,6 +90,7 @@ impl Clients {
             Memo::ClientsLeft => self.router.notices.note_clients_left(from),
             Memo::Room(node, room) => context.peers.hear_of_room(node, room, context.now.mono),
             Memo::UnderWay(bytes) => context.peers.rooms.under_way.hear(from, bytes),
+            Memo::AwaitsIndex(waits) => self.checks.index_loads.hear(from, waits, context),
             Memo::Permit(..) => unreachable!("the engine takes it itself"),
             Memo::NeedsDisks(id) => {
                 context.peers.rooms.note_need_of_disks(
