@@ -3,6 +3,7 @@
 mod config;
 mod engines;
 mod lobby;
+mod logins;
 mod lost_files;
 mod own_address;
 mod ports;

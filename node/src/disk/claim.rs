@@ -42,6 +42,9 @@ pub(super) const ADDRESSES: &str = "addresses";
 /// An empty file that a node creates once it knows of scheduled backups in its cluster.
 pub(super) const HAD_BACKUPS: &str = "had-backups";
 
+/// The slow hashes of the setting `password`, and of the passwords that admit a new node.
+pub(crate) const LOGINS: &str = "logins.toml";
+
 /// The part of an [`Identity`] that all versions have.
 #[derive(Deserialize)]
 struct Layout {
@@ -450,7 +453,7 @@ pub(crate) fn format_of(level: Level) -> u32 {
 }
 
 /// Writes a file of a directory, so that a crash leaves its old content or the new one.
-pub(super) fn replace(path: &Path, name: &str, text: &str) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, name: &str, text: &str) -> io::Result<()> {
     let draft = path.join(format!("{name}.new"));
     let mut file = private_draft(&draft)?;
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());

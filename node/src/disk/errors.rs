@@ -11,11 +11,11 @@ use driftless_core::FileId;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
+use super::LOGINS;
 use super::claim::{ADDRESSES, IDENTITY};
 use super::keeping::KEEPING;
 use super::live::names_in;
 use super::log_folder::{LogFolder, RETAINED};
-use super::logins::LOGINS;
 use super::names::file_name;
 use super::retention::{LEDGER, PINS};
 use super::{accepted_loss, synced};

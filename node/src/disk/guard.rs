@@ -13,11 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use driftless_core::{EngineId, FileId};
 
+use super::LOGINS;
 use super::claim::{ADDRESSES, HAD_BACKUPS, IDENTITY, instance_in};
 use super::errors::with_advice;
 use super::inventory::{Fate, Inventory, is_gone};
 use super::keeping::KEEPING;
-use super::logins::LOGINS;
 use super::names::file_name;
 use super::past::mark_founded;
 use super::private::await_deletion;

@@ -10,7 +10,6 @@ mod inventory;
 mod keeping;
 pub mod live;
 mod log_folder;
-mod logins;
 mod names;
 mod of_redis;
 mod past;
@@ -38,14 +37,13 @@ use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
 pub(crate) use accepted_loss::AcceptedLoss;
 pub use claim::{Claim, SetEngines, recall, vacant_directory};
-pub(crate) use claim::{IDENTITY, Identity, format_of, lock_directory};
+pub(crate) use claim::{IDENTITY, Identity, LOGINS, format_of, lock_directory, replace};
 pub use directory::Directory;
 pub(crate) use drafts::{draft_of, finish_drafts, sync};
 pub(crate) use errors::{is_damage, with_advice};
 pub use guard::Guard;
 pub use keeping::Keeping;
 pub(crate) use log_folder::LogFolder;
-pub(crate) use logins::Logins;
 pub use names::{file_name, parse_name};
 #[doc(hidden)]
 pub use of_redis::RECORD_FILE;

@@ -106,7 +106,7 @@ impl Links {
     pub async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
         let theirs = self.ask(address).await?;
         // Gossip would make a member of whoever listens there.
-        let is_admitted = self.shares_identity(&theirs) || !self.gate().may_be_closed();
+        let is_admitted = self.shares_identity(&theirs) || !self.screen().may_be_closed();
         let fits = is_admitted && !self.is_stranger(&theirs) && theirs.shared == self.shared;
         fits.then_some(theirs.address)
     }

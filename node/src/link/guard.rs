@@ -4,7 +4,7 @@
 //! talks to nodes that cannot: those of release 0.1, and those that have no secret yet.
 //!
 //! While the secret changes, a node has two, and uses the one that the other side knows. Without a
-//! cluster secret, a proof is only the first step: the [`Gate`] has the last word.
+//! cluster secret, a proof is only the first step: the [`Screen`] has the last word.
 //!
 //! **Invariant: a node that demands proofs never stops, and uses nothing that lacks one.**
 
@@ -20,10 +20,10 @@ use driftless_core::NodeId;
 use tokio::io::AsyncReadExt as _;
 
 use super::discovery::lock;
-use super::gate::{Caller, Gate, Proof, Verdict, veil};
 use super::hello::HEAD_BYTES;
 use super::login::{self, Login};
 use super::proof::{self, Sealed};
+use super::screen::{Caller, Proof, Screen, Verdict, veil};
 use super::secret::{Choice, Key, Purpose, SIGNATURE_BYTES, Secrets};
 use super::{Hello, HelloError, versions};
 use crate::error::NodeError;
@@ -43,7 +43,7 @@ pub struct Guard {
     login: Login,
     has_cluster_secret: bool,
     /// A process without a data directory has nothing to protect.
-    gate: Option<Gate>,
+    screen: Option<Screen>,
     demands: AtomicBool,
     /// The last proof of the node at each address.
     signers: Mutex<BTreeMap<SocketAddr, Proof>>,
@@ -81,19 +81,19 @@ impl Guard {
             directory_key: Key::from_bytes(&settings.hash_secret().to_le_bytes()),
             login: Login::new(settings.own.password.as_deref()),
             has_cluster_secret: settings.own.cluster_secret.is_some(),
-            gate: None,
+            screen: None,
             signers: Mutex::default(),
             addresses: Mutex::default(),
         }
     }
 
     /// The same guard for a node with a data directory.
-    pub(super) fn with_gate(self, gate: Gate) -> Self {
-        Self { gate: Some(gate), ..self }
+    pub(super) fn with_screen(self, screen: Screen) -> Self {
+        Self { screen: Some(screen), ..self }
     }
 
-    pub(super) fn gate(&self) -> Option<&Gate> {
-        self.gate.as_ref()
+    pub(super) fn screen(&self) -> Option<&Screen> {
+        self.screen.as_ref()
     }
 
     pub(super) fn has_secret(&self) -> bool {
@@ -152,7 +152,7 @@ impl Guard {
         let certificate = tls.shown_by(stream);
         let judge = |hello: &Hello, proof, digest: Option<&str>| {
             let caller = Caller { hello, proof, digest, certificate };
-            self.gate.as_ref().map_or(Verdict::Admit, |gate| gate.judge(caller))
+            self.screen.as_ref().map_or(Verdict::Admit, |screen| screen.judge(caller))
         };
         if !proof::begins(head) {
             let theirs = Hello::receive_after(head, stream).await?;
@@ -169,8 +169,8 @@ impl Guard {
             veiled(ours, verdict == Verdict::Hold).send(stream).await?;
             return Ok(theirs);
         }
-        let gate = self.gate.as_ref().filter(|_| !self.demands_cluster_secret());
-        let logins = gate.map(Gate::needs).unwrap_or_default();
+        let screen = self.screen.as_ref().filter(|_| !self.demands_cluster_secret());
+        let logins = screen.map(Screen::needs).unwrap_or_default();
         let heard = proof::hear(stream, head, || login::salts(&logins)).await?;
         let heard = heard.ok_or_else(|| io::Error::other("it has only asked for salts"))?;
         let opened = {
@@ -219,11 +219,11 @@ impl Guard {
     }
 
     fn accepts_directory(&self) -> bool {
-        self.gate.as_ref().is_some_and(|gate| gate.accepts_directory(self.demands()))
+        self.screen.as_ref().is_some_and(|screen| screen.accepts_directory(self.demands()))
     }
 
     fn hides(&self) -> bool {
-        self.gate.as_ref().is_some_and(Gate::hides)
+        self.screen.as_ref().is_some_and(Screen::hides)
     }
 
     fn proven(&self, theirs: Sealed, proof: Proof) -> Greeting {
@@ -248,7 +248,7 @@ impl Guard {
     /// Logs that a connection or a datagram had no valid proof.
     pub(super) fn log_refusal(&self, from: SocketAddr) {
         let others = tracing::field::Empty;
-        if self.gate.as_ref().is_some_and(Gate::is_closed) {
+        if self.screen.as_ref().is_some_and(Screen::is_closed) {
             // A node tries several proofs, and a later one may succeed.
             tracing::debug!(%from, "refused a node without the login of an administrator");
         } else if self.demands() {

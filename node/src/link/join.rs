@@ -22,10 +22,10 @@ use tokio::time::{sleep, timeout};
 
 use super::admit::{self, NO_NUMBER};
 use super::discovery::lock;
-use super::gate::is_veiled;
 use super::greeting::{config_of, greeting_of, time_since};
 use super::guard::{Greeting, wrong_password};
 use super::inquiry::{self, Asked, Asker};
+use super::screen::is_veiled;
 use super::{Admission, Guard, Hello, HelloError, membership};
 use crate::error::NodeError;
 use crate::net::Stream;

@@ -112,7 +112,7 @@ impl Links {
     async fn identify_sender(self: Arc<Self>, from: SocketAddr) {
         // A handshake would give the hash secret to whoever has sent the datagram.
         let is_known = self.addresses.borrow().values().any(|address| *address == from);
-        let may_probe = is_known || !self.gate().may_be_closed();
+        let may_probe = is_known || !self.screen().may_be_closed();
         let is_member =
             may_probe && self.probe(from).await.is_ok_and(|theirs| !self.is_stranger(&theirs));
         if !is_member {

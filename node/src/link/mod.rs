@@ -8,7 +8,6 @@ mod dial;
 mod discovery;
 mod fingerprints;
 mod former;
-mod gate;
 mod greeting;
 mod guard;
 mod hello;
@@ -21,6 +20,7 @@ mod membership;
 mod order;
 mod proof;
 mod repairers;
+mod screen;
 mod secret;
 mod switch;
 mod traffic;
@@ -42,8 +42,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use discovery::lock;
-use gate::Gate;
 use guard::{Greeting, Trust};
+use screen::Screen;
 
 pub(crate) use fingerprints::Fingerprints;
 pub use guard::Guard;
@@ -124,7 +124,7 @@ impl Links {
         status: Arc<NodeStatus>,
     ) -> Arc<Self> {
         let guard = Guard::new(settings, settings.membership.demands_proofs)
-            .with_gate(Gate::new(settings, status.clone()));
+            .with_screen(Screen::new(settings, status.clone()));
         Arc::new(Self {
             node: settings.node,
             instance: found.instance,
@@ -162,8 +162,8 @@ impl Links {
     }
 
     /// Decides which new nodes may join.
-    pub(crate) fn gate(&self) -> &Gate {
-        self.guard.gate().expect("a node with links has a directory")
+    pub(crate) fn screen(&self) -> &Screen {
+        self.guard.screen().expect("a node with links has a directory")
     }
 
     /// Starts connecting to other nodes, and accepting connections for the engines. To be called

@@ -65,7 +65,7 @@ impl Links {
             match self.first_unproven(ring.nodes().collect()).await {
                 None if has_level && ring.epoch().0 > 0 => return,
                 None => self.engines[0].push(Note::Raise(Level::SECRETS)),
-                Some(_) if self.gate().is_closed() => (),
+                Some(_) if self.screen().is_closed() => (),
                 Some(NodeId(node)) if looks == LOOKS_UNTIL_NOTICE => tracing::warn!(
                     node,
                     "any process can still join, because a member does not prove the secret of the \

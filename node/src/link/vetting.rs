@@ -16,10 +16,10 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::discovery::lock;
-use super::gate::{is_veiled, veil};
 use super::greeting::{config_of, facts_of, greeting_of, time_since};
 use super::guard::{Greeting, wrong_password};
 use super::inquiry::{Asker, Request};
+use super::screen::{is_veiled, veil};
 use super::{Hello, HelloError, Links};
 use crate::disk::Found;
 use crate::error::NodeError;

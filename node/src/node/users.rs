@@ -11,8 +11,9 @@ use driftless_core::ring::Level;
 use tokio::time::sleep;
 
 use super::Node;
+use super::logins::Logins;
 use crate::answer::Answer;
-use crate::disk::{Disks, Identity, Logins, format_of};
+use crate::disk::{Disks, Identity, format_of};
 use crate::error::NodeError;
 use crate::local_client::{CommandError, LocalClients};
 use crate::passwords::{self, Needs};
@@ -35,17 +36,17 @@ pub(super) struct Users<'a> {
 }
 
 impl<'a> Users<'a> {
-    /// Gives the gate what the directory remembers. Call it before any node can connect.
+    /// Gives the screen what the directory remembers. Call it before any node can connect.
     pub(super) fn recall(node: &'a Node, disks: &impl Disks) -> Self {
         let directory = disks.path().map(PathBuf::from);
         let record = directory.as_deref().and_then(Logins::read);
-        let gate = node.links.gate();
-        gate.demand(record.clone().unwrap_or_default().administrator_needs);
+        let screen = node.links.screen();
+        screen.demand(record.clone().unwrap_or_default().administrator_needs);
         // A password may have been revoked while this node was down.
-        gate.doubt(disks.was_founded());
+        screen.doubt(disks.was_founded());
         let identity = directory.as_deref().and_then(|path| Identity::read(path).ok()?);
         if identity.is_some_and(|it| it.format >= format_of(Level::RELEASE_0_8)) {
-            gate.recall_upgrade();
+            screen.recall_upgrade();
         }
         let is_new = |password: &&str| {
             let is_recorded = |hash: &String| passwords::matches(&digest_of(password), hash);
@@ -69,14 +70,14 @@ impl<'a> Users<'a> {
         if self.new_password.is_some() && self.is_alone() { self.refresh().await } else { Ok(()) }
     }
 
-    /// Keeps the gate and the record up to date. Returns an error that ends the node.
+    /// Keeps the screen and the record up to date. Returns an error that ends the node.
     pub(super) async fn follow(&mut self) -> NodeError {
         loop {
             if let Err(error) = self.refresh().await {
                 return error;
             }
             self.node.status.users_changed.notified().await;
-            self.node.links.gate().doubt(true);
+            self.node.links.screen().doubt(true);
         }
     }
 
@@ -91,7 +92,7 @@ impl<'a> Users<'a> {
             record.setting = hash_of(password);
         }
         record.administrator_needs = Needs::of(&users);
-        self.node.links.gate().demand(record.administrator_needs.clone());
+        self.node.links.screen().demand(record.administrator_needs.clone());
         self.store(record);
         Ok(())
     }
@@ -104,7 +105,7 @@ impl<'a> Users<'a> {
                 return lines.iter().filter_map(user_in).collect();
             }
             // No leader may come without new nodes, so the last known users decide on them.
-            self.node.links.gate().doubt(false);
+            self.node.links.screen().doubt(false);
             sleep(ASK_AGAIN).await;
         }
     }

@@ -38,7 +38,7 @@ pub(super) struct Configs {
     /// For connections to other nodes.
     pub(super) to_nodes: Option<Arc<ClientConfig>>,
     /// For handshakes that show the certificate of this node, although links have no TLS.
-    pub(super) to_gates: Option<Arc<ClientConfig>>,
+    pub(super) to_screens: Option<Arc<ClientConfig>>,
     /// The certificate of this node.
     pub(super) own: Option<CertificateDer<'static>>,
     /// For connections to the HTTP doors of other nodes.
@@ -119,7 +119,7 @@ pub(super) fn load(
             configs.to_nodes = Some(Arc::new(builder.client(node, NODE)));
         } else {
             // The dialer has sent the same without TLS before.
-            configs.to_gates = Some(Arc::new(builder.client(AnyVerifier, NODE)));
+            configs.to_screens = Some(Arc::new(builder.client(AnyVerifier, NODE)));
         }
     }
     Ok(configs)

@@ -298,12 +298,12 @@ impl Tls {
     }
 
     /// The same for one handshake that shows the certificate, if [`Tls::can_show_certificate`].
-    pub(crate) async fn connect_to_gate(
+    pub(crate) async fn connect_to_screen(
         &self,
         stream: TcpStream,
         address: SocketAddr,
     ) -> io::Result<Stream> {
-        let config = self.configs().to_gates.expect("the node can show its certificate");
+        let config = self.configs().to_screens.expect("the node can show its certificate");
         net::connect(stream, ServerName::from(address.ip()), config).await
     }
 

@@ -43,7 +43,7 @@ pub(super) async fn explain(context: &Context, headers: &HeaderMap, refusal: Pro
     let own = context.health().await.obstacle.map(|obstacle| format!("this node {obstacle}"));
     let password = context.settings.own.password.as_deref();
     let lacks_password = password.is_some_and(|password| !has_password(headers, password));
-    if lacks_password || context.links.gate().has_revoked_setting() {
+    if lacks_password || context.links.screen().has_revoked_setting() {
         let missing = context.status.replication().problem();
         return refusal.with_problems(own.into_iter().chain(missing).collect());
     }

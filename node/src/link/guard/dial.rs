@@ -9,8 +9,8 @@ use tokio::time::timeout;
 
 use super::{Greeting, Guard, has_hung_up, veiled};
 use crate::link::admit::NO_NUMBER;
-use crate::link::gate::Proof;
 use crate::link::proof::{self, Sealed};
+use crate::link::screen::Proof;
 use crate::link::secret::Key;
 use crate::link::{Hello, HelloError, reach, timed_out, versions};
 use crate::net::Stream;
@@ -28,7 +28,7 @@ struct Call<'a> {
     ours: &'a Hello,
     /// The time for each attempt.
     limit: Duration,
-    /// See [`crate::link::gate::Gate::hides`].
+    /// See [`crate::link::screen::Screen::hides`].
     hides: bool,
     /// Whether the attempts use TLS only to show the certificate.
     shows_certificate: bool,
@@ -59,9 +59,9 @@ impl Guard {
         let (stream, mut theirs) =
             outcome.inspect_err(|error| versions::log_error(address.ip(), error))?;
         // A member that only asks is held like a new node. No engine connects by such a question.
-        if let Some(gate) = self.gate().filter(|_| ours.node == NO_NUMBER) {
+        if let Some(screen) = self.screen().filter(|_| ours.node == NO_NUMBER) {
             let shown = theirs.hello.hash_secret;
-            theirs.hello.hash_secret = gate.unveil(shown).or(shown);
+            theirs.hello.hash_secret = screen.unveil(shown).or(shown);
         }
         Ok((stream, theirs))
     }
@@ -120,10 +120,11 @@ impl Call<'_> {
     }
 
     async fn with_directory(self) -> Outcome {
-        let gate = self.guard.gate().filter(|gate| gate.offers_directory(self.guard.demands()));
-        let gate = gate.ok_or(HelloError::Unproven)?;
+        let screen =
+            self.guard.screen().filter(|screen| screen.offers_directory(self.guard.demands()));
+        let screen = screen.ok_or(HelloError::Unproven)?;
         let outcome = self.prove(Proof::Directory, &self.guard.directory_key, None).await;
-        outcome.inspect(|_| gate.rely_on_directories())
+        outcome.inspect(|_| screen.rely_on_directories())
     }
 
     /// Proves the password against the stored ones.
@@ -178,7 +179,7 @@ impl Call<'_> {
         let stream = reach(self.address).await?;
         stream.set_nodelay(true)?;
         if self.shows_certificate {
-            self.tls.connect_to_gate(stream, self.address).await
+            self.tls.connect_to_screen(stream, self.address).await
         } else {
             self.tls.connect_to_node(stream, self.address).await
         }

@@ -5,10 +5,8 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::claim::replace;
+use crate::disk::{LOGINS, replace};
 use crate::passwords::Needs;
-
-pub(super) const LOGINS: &str = "logins.toml";
 
 /// The record of a directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

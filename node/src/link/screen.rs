@@ -49,9 +49,9 @@ pub(super) enum Verdict {
     Refuse,
 }
 
-/// The gate of a node that has a data directory.
+/// The screen of a node that has a data directory.
 #[derive(Debug)]
-pub(crate) struct Gate {
+pub(crate) struct Screen {
     hash_secret: Option<u64>,
     has_cluster_secret: bool,
     has_accepted_secret: bool,
@@ -69,7 +69,7 @@ pub(crate) struct Gate {
     relies_on_directories: AtomicBool,
 }
 
-/// What the gate knows of the users.
+/// What the screen knows of the users.
 #[derive(Debug, Default)]
 struct Users {
     needs: Needs,
@@ -79,7 +79,7 @@ struct Users {
     verified: Option<String>,
 }
 
-impl Gate {
+impl Screen {
     pub(super) fn new(settings: &Settings, status: Arc<NodeStatus>) -> Self {
         let own = &settings.own;
         Self {
