@@ -43,6 +43,11 @@ jobs:
             # The scenario fails, as its seed did.
             "$SIM" replay "found/$seed.scn" --html "found/$seed.html" >"found/$seed.txt" || true
           done
+      - name: Play fresh stories of unfair disks
+        if: ${{ !cancelled() }}
+        run: |
+          first=$((1000000000 + GITHUB_RUN_NUMBER * SEEDS + (${{ matrix.shard }} - 1) * SEEDS / 4))
+          "$SIM" unfair-disks --seeds "$first..$((first + SEEDS / 4))"
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

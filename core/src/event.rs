@@ -27,6 +27,14 @@ pub enum Event {
     /// state. A loss of power took the entries from a majority; only
     /// [`crate::config::Fsync::Always`] rules that out. Or their loss was accepted.
     Overruled { partition: PartitionId, leader: NodeId, commit: Index },
+    /// A node has committed other entries than this replica, or than a leader. Old copies of disks
+    /// have begun a second history, and the partition stops.
+    TwoHistories { partition: PartitionId, node: NodeId },
+    /// An accepted loss has given up entries that are committed here. Only this replica stops.
+    GivenUp { partition: PartitionId, commit: Index },
+    /// An accepted loss is about to replace entries of this replica. The driver keeps all files as
+    /// they are now, before it carries out the disk work of this turn.
+    SetsAside { partition: PartitionId },
     /// The log ended in bytes that no sync had covered; they are ignored.
     TornTail { file: FileId, offset: u64 },
     /// Bytes that had been synced have a wrong checksum.
@@ -154,6 +162,8 @@ pub enum StepDown {
     Transferred,
     /// Its disk has lost its promises.
     Forgot,
+    /// The partition has two histories.
+    TwoHistories,
 }
 
 /// The membership layer's opinion of a node.

@@ -21,6 +21,7 @@ mod eventual;
 pub mod extra;
 pub mod ids;
 pub mod latency;
+mod lineage;
 mod message;
 pub mod offline;
 pub mod outputs;

@@ -99,11 +99,18 @@ events! {
     Event::Overruled { partition, leader, .. } =>
         WARN "a loss of power or of disks took acknowledged writes from most replicas: this replica takes \
               over the leader's state" partition leader;
+    Event::TwoHistories { partition, node } =>
+        ERROR "old copies of disks have begun a second history, so the partition is stopped: `driftless \
+               status` names both, and the way out" partition node;
+    Event::GivenUp { partition, commit } =>
+        ERROR "an accepted loss has given up writes on this disk, so this replica is stopped: restart with \
+               --accept-loss to set its files aside" partition commit;
+    Event::SetsAside { partition } => DEBUG "sets its files aside" partition;
     Event::Diverged { partition, node, index } =>
         ERROR "[anti-entropy] MISMATCH: the keys of a replica differ from the leader's and are replaced" partition node index;
     Event::Contradicted { partition, node, index } =>
-        ERROR "another node has committed other entries than this leader, so two clusters have written to \
-               one: empty the data directory of the wrong one and start it again" partition node index;
+        ERROR "another node has committed other entries than this leader, and takes no further ones: \
+               one of the two runs on an old copy of a disk" partition node index;
     Event::Corrupt { partition } =>
         ERROR "keys changed in memory without a write: this replica answers no commands until another \
                replica has replaced them" partition;
@@ -233,6 +240,7 @@ impl Field for StepDown {
             Self::DiskStalled => "the disk does not answer",
             Self::Transferred => "transferred",
             Self::Forgot => "the data directory was wiped or replaced",
+            Self::TwoHistories => "the partition has two histories",
         }
     }
 }

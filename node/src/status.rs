@@ -13,6 +13,7 @@ mod eventual;
 mod feeds;
 mod footprints;
 mod health;
+mod histories;
 pub(crate) mod indexes;
 mod loading;
 mod machine_zone;
@@ -54,6 +55,7 @@ pub use eventual::{
 };
 pub(crate) use footprints::Footprint;
 pub(crate) use health::named;
+pub use histories::HistoryFacts;
 pub(crate) use loading::{Loading, Reading};
 pub(crate) use names::announced_host;
 pub use progress::Progress;
@@ -132,6 +134,8 @@ pub struct EngineFacts {
     pub eventual: Vec<EventualPartitionFacts>,
     /// The partitions whose replicas here are damaged or still empty, that of the ring included.
     pub damaged: Vec<PartitionId>,
+    /// The replicas whose partitions have two histories.
+    pub histories: Vec<HistoryFacts>,
     /// Whether it takes commands on eventual keys.
     pub serves_eventual: bool,
     /// Whether it knows the users.
@@ -340,6 +344,7 @@ impl NodeStatus {
             partitions,
             eventual,
             damaged: engine.partitions().filter(is_damaged).collect(),
+            histories: engine.partitions().filter_map(|id| HistoryFacts::of(engine, id)).collect(),
             serves_eventual: engine.serves_eventual(),
             knows_users: engine.knows_users(),
             behind: behind(engine),

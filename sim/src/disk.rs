@@ -99,6 +99,8 @@ pub enum Damage {
     Wiped,
     /// All files are as they were at the last copy.
     PutBack,
+    /// The same, and the files that were there become the copy: a volume is mounted or unmounted.
+    Swapped,
 }
 
 impl Damage {
@@ -112,7 +114,7 @@ impl Damage {
         Self::OldCopy,
     ];
     /// All kinds of loss of a whole disk.
-    pub const WHOLE: [Self; 2] = [Self::Wiped, Self::PutBack];
+    pub const WHOLE: [Self; 3] = [Self::Wiped, Self::PutBack, Self::Swapped];
 
     /// The name in scenarios and traces.
     pub fn name(self) -> &'static str {
@@ -125,6 +127,7 @@ impl Damage {
             Self::OldCopy => "old-copy",
             Self::Wiped => "wiped",
             Self::PutBack => "put-back",
+            Self::Swapped => "swapped",
         }
     }
 }
@@ -290,6 +293,18 @@ impl Disk {
             let provable = durable.len();
             self.files.push(File { durable, named: true, synced, provable, ..File::new(id) });
         }
+    }
+
+    /// Exchanges the durable files with the copy.
+    pub fn swap(&mut self) {
+        let earlier = std::mem::take(&mut self.copied);
+        let earlier_end = self.copied_end;
+        self.copy();
+        let present = std::mem::replace(&mut self.copied, earlier);
+        let present_end = std::mem::replace(&mut self.copied_end, earlier_end);
+        self.put_back();
+        self.copied = present;
+        self.copied_end = present_end;
     }
 
     /// Damages some file, at a place where recovery can tell damage from a torn tail. Returns the
@@ -509,7 +524,9 @@ impl File {
                 self.durable[sector..end].fill(0);
             }
             Damage::OldCopy => self.durable.truncate(at),
-            Damage::Wiped | Damage::PutBack => unreachable!("these damage whole disks"),
+            Damage::Wiped | Damage::PutBack | Damage::Swapped => {
+                unreachable!("these damage whole disks")
+            }
         }
         at
     }

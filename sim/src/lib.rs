@@ -42,6 +42,7 @@ mod tally;
 #[doc(hidden)]
 pub mod testing;
 pub mod trace;
+pub mod unfair;
 pub mod window;
 mod workload;
 pub mod world;

@@ -12,6 +12,7 @@ mod shrink_command;
 mod small_command;
 mod starts_command;
 mod swarm_command;
+mod unfair_command;
 mod view;
 
 use std::io::{self, IsTerminal as _, Write as _};
@@ -35,6 +36,7 @@ use shrink_command::{Refresh, Shrink};
 use small_command::Small;
 use starts_command::Starts;
 use swarm_command::Swarm;
+use unfair_command::UnfairDisks;
 
 use view::View;
 
@@ -76,6 +78,8 @@ enum Command {
     Small(Small),
     /// Plays the starts of nodes: foundings, joins and wiped disks. Stops at the first violation.
     Starts(Starts),
+    /// Plays stories in which disks are lost, late, rotten or old, in any order.
+    UnfairDisks(UnfairDisks),
     /// Plays a scenario, or the recordings of real nodes, and prints the trace.
     Replay {
         /// The scenario, a file of `scenarios/`. Or directories of `driftless serve --record`.
@@ -200,6 +204,7 @@ fn main() -> ExitCode {
         }
         Command::Swarm(swarm) => Ok(swarm.run()),
         Command::Small(small) => small.run(),
+        Command::UnfairDisks(stories) => stories.run(),
         Command::Starts(starts) => starts.run(),
         Command::Replay { paths, bug, view } => match paths.as_slice() {
             [file] if !is_recording(file) => replay(file, bug.as_deref(), &view),

@@ -389,6 +389,22 @@ pub enum Flaw {
     WritePassesIndexLoad,
     /// After a start, a replica builds its indexes as if they had just been created.
     OldIndexSeemsNew,
+    /// An engine forgets the lives of its peers when it stops.
+    LivesNotStored,
+    /// An old copy of a disk that has started twice takes all earlier lives for its own.
+    RestartsHideLives,
+    /// The disk does not note the commit index, so a replica that has restarted is no witness.
+    CommitNotNoted,
+    /// A replica takes over the state of any leader that lacks its committed entries.
+    WitnessGivesWay,
+    /// A snapshot replaces committed entries without a look at its lineage.
+    SnapshotHidesHistory,
+    /// A partition with two histories goes on with that of the majority.
+    SecondHistoryServes,
+    /// An unclean election keeps the history with the higher term.
+    HigherTermIsKept,
+    /// A replica that the ring leaves out is deleted without a look at the history of the others.
+    MovedAwayUnchecked,
 }
 
 impl Flaw {

@@ -42,6 +42,10 @@ impl Journal for Wal {
         Wal::repaired(self, partition);
     }
 
+    fn set_aside(&mut self, record: u64) -> bool {
+        Wal::set_aside(self, record)
+    }
+
     fn stored_term(&self, partition: PartitionId, index: Index) -> Option<Term> {
         Wal::stored_term(self, partition, index)
     }

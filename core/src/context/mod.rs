@@ -152,6 +152,7 @@ impl Context<'_> {
             life: self.life,
             config: self.config,
             flaw: self.flaw,
+            keeps_lineage: self.ring.level() >= Level::RELEASE_0_8,
             peers: self.peers,
             chance: self.chance,
             journal: self.wal,

@@ -3,7 +3,8 @@
 use crate::engine::Engine;
 use crate::engine::clients::users;
 use crate::engine::disk::Disk;
-use crate::engine::peers::{neighbours, relay};
+use crate::engine::partitions::Partition;
+use crate::engine::peers::{life, neighbours, relay};
 use crate::ids::PartitionId;
 use crate::outputs::Outputs;
 use crate::time::Instant;
@@ -18,6 +19,8 @@ impl Engine {
         disk.check(heartbeats, partitions, context);
         clients.checks.index_loads.review(partitions, context);
         if heartbeats.tick(partitions, context) {
+            life::remember(partitions, context);
+            partitions.each(context, Partition::on_heartbeat);
             Disk::give_way(partitions, context);
             strays.hand_back(partitions, context);
             strays.follow_clients(&mut self.ring.reports, partitions, context);

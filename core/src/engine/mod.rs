@@ -62,7 +62,7 @@ pub use crate::context::Counts;
 pub use crate::extra::{Flush, Rise};
 pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
-pub use crate::raft::Role;
+pub use crate::raft::{Role, Side};
 pub use crate::replica::Rounds;
 pub use crate::session::{AcrossCounts, Kind, RecentError, Standing};
 pub use caught_up::{Judge, Shortfall, Verdict};

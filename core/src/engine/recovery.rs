@@ -341,6 +341,7 @@ fn assemble(
     let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
     let is_substitute = replicas.all(|replica| replica.base.raft().damaged());
     peers.own_lives = OwnLives::new(wal.previous_life(), is_substitute);
+    peers.recall_lives(wal.own_lives(), wal.note_on_lives());
     let mut engine = Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),

@@ -38,7 +38,7 @@ impl Engine {
         for id in ids {
             let partition = partitions.get_mut(id).expect("it is in the list");
             if let Some(replica) = &mut partition.replica {
-                replica.rewrite(&shared.config, &mut new)?;
+                replica.rewrite(&shared.config, shared.ring.level(), &mut new)?;
             }
             if let Some(replica) = partition.eventual.as_mut().and_then(|it| it.replica_mut()) {
                 replica.rewrite(&shared.config, &mut new)?;

@@ -262,6 +262,7 @@ impl Turn<'_> {
             | Message::DiskShare(message::DiskShare { partition, .. })
             | Message::AskRepairs(AskRepairs { partition, .. })
             | Message::Repairs(Repairs { question: AskRepairs { partition, .. }, .. })
+            | Message::History(message::HistoryReport { partition, .. })
             | Message::Blank { partition, .. } => {
                 partitions.try_replica(partition, context, |replica, context| {
                     replica.receive(from, message, context)

@@ -18,7 +18,7 @@ use crate::message;
 use crate::outputs::WorkDone;
 use crate::placement::Partitioning;
 use crate::quorum::Config;
-use crate::raft::{Leading, Role};
+use crate::raft::{Leading, Role, Side};
 use crate::replica::{Replica, Rounds};
 use crate::room::Occupancy;
 use crate::session::{Kind, RecentError};
@@ -85,6 +85,16 @@ impl<'e> ReplicaView<'e> {
     /// Whether it is damaged, and its leader seems to lack a majority without it.
     pub fn awaits_majority(&self) -> bool {
         self.replica.base.raft().awaits_majority()
+    }
+
+    /// The term of its last entry, also if memory has dropped that.
+    pub fn term_of_last_entry(&self) -> Term {
+        self.replica.base.raft().log.last_term()
+    }
+
+    /// Its place, if its partition has two histories and it has one of them.
+    pub fn side(&self) -> Option<Side> {
+        self.replica.base.raft().side(&self.engine.shared.peers)
     }
 
     /// Whether a working leader has just given way to another. Commands wait for the successor.

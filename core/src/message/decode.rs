@@ -7,20 +7,20 @@ use super::{
     ASK_REPAIRS, ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, Answer,
     AppendEntries, AppendRefused, AppendReply, AskRepairs, AudienceReport, BLANK, CLIENTS, CROWDED,
     CommandName, DEPARTED, DIGEST, DISK_SHARE, DiskShare, EVENTUAL, EventPlace, FORWARD, Fate,
-    Forward, Fragment, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat,
-    INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING,
-    LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES,
-    PERMIT, PIECE, PUBLISHED, Permit, Published, QUERY, QUERY_REPLY, RELAY, REPAIRS, REQUEST_VOTE,
-    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, Repairs, RequestVote,
-    RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
-    WITHDRAWN, check, eventual, memo, query, room,
+    Forward, Fragment, HANDBACK, HANDOFF, HEADER, HEARTBEAT, HISTORY, Handback, Handoff, Heartbeat,
+    HistoryReport, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
+    LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS, NUMBERED_ROOM,
+    PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Published, QUERY, QUERY_REPLY, RELAY, REPAIRS,
+    REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, Repairs,
+    RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
+    TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::peers::{DiskReport, LivesReport, SnapshotStage};
 use crate::resp::Proto;
-use crate::time::{Span, WallTime};
+use crate::time::{Span, Stamp, WallTime};
 
 /// Decodes the frame at the start of `bytes`. Returns `None` if the frame is incomplete.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, Malformed> {
@@ -163,6 +163,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         SUBSCRIBERS => Message::Subscribers(take_subscribers(&mut reader)?),
         PUBLISHED => Message::Published(take_published(&mut reader)?),
         AUDIENCE => Message::Audience(AudienceReport::take(&mut reader)?),
+        HISTORY => Message::History(HistoryReport::take(&mut reader)?),
         ASK_REPAIRS => Message::AskRepairs(AskRepairs::take(&mut reader)?),
         REPAIRS => Message::Repairs(Repairs::take(&mut reader)?),
         CLIENTS => Message::Clients(AboutClients::take(&mut reader)?),
@@ -222,16 +223,24 @@ fn take_piece<'a>(reader: &mut Reader<'a>) -> Result<Fragment<'a>, Malformed> {
 }
 
 fn take_append<'a>(reader: &mut Reader<'a>) -> Result<AppendEntries<'a>, Malformed> {
+    let partition = PartitionId(reader.u32()?);
+    let term = Term(reader.u64()?);
+    let previous = Index(reader.u64()?);
+    let previous_term = Term(reader.u64()?);
+    let commit = Index(reader.u64()?);
+    let round = reader.u64()?;
+    let flags = reader.u8()?;
     Ok(AppendEntries {
-        partition: PartitionId(reader.u32()?),
-        term: Term(reader.u64()?),
-        previous: Index(reader.u64()?),
-        previous_term: Term(reader.u64()?),
-        commit: Index(reader.u64()?),
-        round: reader.u64()?,
-        reply: flag(reader.u8()?)?,
+        partition,
+        term,
+        previous,
+        previous_term,
+        commit,
+        round,
+        reply: flags & 1 == 1,
         heal: Index(reader.u64()?),
         age: Span(reader.u64()?),
+        origin: if flag(flags >> 1)? { Some(Stamp(reader.u64()?)) } else { None },
         entries: core::mem::replace(reader, Reader::new(&[])).rest(),
     })
 }

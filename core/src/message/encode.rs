@@ -62,9 +62,12 @@ pub(crate) fn begin_append(buffer: &mut Vec<u8>, append: &AppendEntries<'_>) -> 
     put_u64(buffer, append.previous_term.0);
     put_u64(buffer, append.commit.0);
     put_u64(buffer, append.round);
-    put_u8(buffer, u8::from(append.reply));
+    put_u8(buffer, u8::from(append.reply) | u8::from(append.origin.is_some()) << 1);
     put_u64(buffer, append.heal.0);
     put_u64(buffer, append.age.0);
+    if let Some(origin) = append.origin {
+        put_u64(buffer, origin.0);
+    }
     start
 }
 
@@ -187,6 +190,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Blank { partition, ask } => {
             put_fields(buffer, BLANK, &partition.0.to_le_bytes(), &[u8::from(*ask)])
         }
+        Message::History(report) => report.put(buffer),
         Message::AskRepairs(question) => question.put(buffer),
         Message::Repairs(reply) => reply.put(buffer),
         Message::Forward(forward) => put_forward(buffer, forward),

@@ -11,6 +11,7 @@ mod clients;
 mod decode;
 mod encode;
 mod eventual;
+mod history;
 mod memo;
 mod permit;
 mod pieces;
@@ -33,7 +34,7 @@ use crate::peers::{DiskReport, LivesReport};
 use crate::resp::Proto;
 use crate::ring::Ack;
 use crate::room::{Occupancy, Serial};
-use crate::time::{Span, WallTime};
+use crate::time::{Span, Stamp, WallTime};
 
 pub(crate) use audience::AudienceReport;
 pub(crate) use backup::{
@@ -49,6 +50,7 @@ pub(crate) use encode::{
     send,
 };
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Synced};
+pub(crate) use history::HistoryReport;
 pub(crate) use memo::Memo;
 pub(crate) use permit::Permit;
 pub(crate) use pieces::{LOCAL_PIECE, Lines, Opening, decode_long};
@@ -173,6 +175,7 @@ pub(crate) enum Message<'a> {
     Memo(Memo<'a>),
     AskRepairs(AskRepairs),
     Repairs(Repairs),
+    History(HistoryReport<'a>),
     /// From another engine of this node: the leader of one of its partitions, as far as it knows.
     Led {
         partition: PartitionId,
@@ -236,6 +239,9 @@ pub(crate) struct AppendEntries<'a> {
     pub(crate) term: Term,
     pub(crate) previous: Index,
     pub(crate) previous_term: Term,
+    /// The stamp of the first entry of that term, until the follower has acknowledged an entry of
+    /// it. This needs the level of release 0.8.
+    pub(crate) origin: Option<Stamp>,
     pub(crate) commit: Index,
     /// Echoed in the answer. It shows that the follower still accepted the leader after this round
     /// began.
@@ -590,6 +596,7 @@ const PERMIT: u8 = 47;
 const CLIENTS: u8 = 48;
 const ASK_REPAIRS: u8 = 49;
 const REPAIRS: u8 = 50;
+const HISTORY: u8 = 51;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -41,12 +41,12 @@ pub(crate) struct Repairs {
 }
 
 impl EntryId {
-    fn put(self, buffer: &mut Vec<u8>) {
+    pub(crate) fn put(self, buffer: &mut Vec<u8>) {
         put_u64(buffer, self.term.0);
         put_u64(buffer, self.index.0);
     }
 
-    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         Ok(Self { term: Term(reader.u64()?), index: Index(reader.u64()?) })
     }
 }

@@ -103,6 +103,15 @@ fn messages_between_engines_come_back() {
     check(&Message::Blank { partition: PARTITION, ask: true });
     let question = AskRepairs { partition: PARTITION, life: Life(9), previous: Life(7) };
     check(&Message::AskRepairs(question));
+    check(&Message::History(super::HistoryReport {
+        partition: PARTITION,
+        commit: Index(4),
+        last: EntryId { term: Term(2), index: Index(5) },
+        asks: true,
+        is_witness: false,
+        is_old_copy: true,
+        lineage: &[1; 24],
+    }));
     let last = EntryId { term: Term(3), index: Index(8) };
     for none_after in [None, Some(EntryId { term: Term(2), index: Index(5) })] {
         let reply = Repairs { question, term: Term(4), commit: Index(2), last, none_after };
@@ -323,6 +332,7 @@ fn check_reply(finding: Finding<'_>) {
 #[test]
 fn messages_about_the_log_come_back() {
     check(&Message::AppendEntries(AppendEntries {
+        origin: Some(crate::time::Stamp(8)),
         partition: PARTITION,
         term: TERM,
         previous: Index(4),

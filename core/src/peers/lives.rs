@@ -4,9 +4,12 @@
 //! of other voters. Such a life is a *substitute*. Any other life is *trusted*: it may have voted
 //! and acknowledged without a trace here. A disk that has missed only substitutes may still have
 //! all promises of its node: see `raft::returning`.
+//!
+//! An engine [stores](super::stored_lives) what it knows of lives, so a restart hides no old copy.
 
 use alloc::vec::Vec;
 
+use crate::bytes::{Malformed, Reader, put_u8, put_u64};
 use crate::config::{Flaw, planted};
 use crate::ids::Life;
 
@@ -35,9 +38,10 @@ pub(crate) struct LivesReport {
     pub(crate) trusted_before: Life,
 }
 
-/// What an engine has heard of the lives of another node, besides the number of the latest.
-#[derive(Clone, Copy, Debug, Default)]
+/// What an engine has heard of the lives of another node, in this process or an earlier one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeardLives {
+    latest: Life,
     is_latest_trusted: bool,
     before: Life,
     trusted_before: Life,
@@ -45,7 +49,7 @@ pub(crate) struct HeardLives {
 }
 
 /// The last substitutes of a node. Each has followed the one before.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Substitutes {
     /// The life that the first one has followed.
     after: Life,
@@ -56,9 +60,16 @@ struct Substitutes {
 }
 
 impl HeardLives {
-    /// Takes a heartbeat of the life `heard`, which is the `latest` one or a new one.
-    pub(crate) fn note(&mut self, latest: Life, heard: Life, report: Option<LivesReport>) {
-        let is_substitute = report.is_some_and(|report| report.is_substitute);
+    /// The latest life of the node, or 0.
+    pub(crate) fn latest(&self) -> Life {
+        self.latest
+    }
+
+    /// Takes a heartbeat of the life `heard`, which is the latest one or a new one. A node without
+    /// a ring sends no report at first. It has an empty disk, so its life is a substitute.
+    pub(crate) fn note(&mut self, heard: Life, report: Option<LivesReport>, has_ring: bool) {
+        let latest = core::mem::replace(&mut self.latest, heard);
+        let is_substitute = report.map_or(!has_ring, |report| report.is_substitute);
         if heard == latest {
             // A late heartbeat makes no life a substitute again.
             if !is_substitute && !self.is_latest_trusted {
@@ -92,6 +103,28 @@ impl HeardLives {
                 && (has_run_since || !needs_earlier)
         })
     }
+
+    pub(super) fn put(&self, buffer: &mut Vec<u8>) {
+        put_u64(buffer, self.latest.0);
+        put_u8(buffer, self.is_latest_trusted.into());
+        put_u64(buffer, self.before.0);
+        put_u64(buffer, self.trusted_before.0);
+        put_u8(buffer, self.substitutes.is_some().into());
+        put_u64(buffer, self.substitutes.map_or(0, |it| it.after.0));
+    }
+
+    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let latest = Life(reader.u64()?);
+        let is_latest_trusted = reader.u8()? != 0;
+        let before = Life(reader.u64()?);
+        let trusted_before = Life(reader.u64()?);
+        let had_substitutes = reader.u8()? != 0;
+        let after = Life(reader.u64()?);
+        // This process has heard none of these lives.
+        let substitutes = Substitutes { after, has_heard_earlier: false, first: Life(0) };
+        let substitutes = had_substitutes.then_some(substitutes);
+        Ok(Self { latest, is_latest_trusted, before, trusted_before, substitutes })
+    }
 }
 
 /// The lives of this engine.
@@ -99,6 +132,10 @@ impl HeardLives {
 pub(crate) struct OwnLives {
     /// The last life on the disk when this process started, or 0.
     previous: Life,
+    /// The latest lives on the disk when this process started, oldest first.
+    earlier: Vec<Life>,
+    /// The disk has missed a trusted life, and some replica is not repaired yet.
+    pub(super) is_old_copy: bool,
     /// As in [`LivesReport`].
     follows: Life,
     /// The lives of this process that have ended.
@@ -113,7 +150,22 @@ pub(crate) struct OwnLives {
 impl OwnLives {
     /// `is_substitute`: the engine starts without a replica that may vote.
     pub(crate) fn new(previous: Life, is_substitute: bool) -> Self {
-        Self { previous, follows: previous, is_substitute, ..Self::default() }
+        let earlier = [previous].into();
+        Self { previous, earlier, follows: previous, is_substitute, ..Self::default() }
+    }
+
+    /// Takes the lives that the log lists.
+    pub(super) fn recall(&mut self, lives: &[Life]) {
+        self.earlier = lives.to_vec();
+    }
+
+    pub(crate) fn is_old_copy(&self) -> bool {
+        self.is_old_copy
+    }
+
+    /// No replica can take part without a repair, so the next life is a substitute.
+    pub(crate) fn distrust(&mut self) {
+        self.is_substitute = true;
     }
 
     pub(crate) fn previous(&self) -> Life {
@@ -148,10 +200,11 @@ impl OwnLives {
         self.has_heard_report |= report.is_some();
         let is_outlived = latest != own && latest.number() >= own.number();
         // The number of `own` is that of a segment, so it may lie far above the missed lives.
+        let oldest = self.earlier.first().copied().unwrap_or(self.previous);
+        let oldest = planted!(oldest, flaw, RestartsHideLives => self.previous);
         let lacks = |life: Life| {
-            let is_own =
-                [Life(0), self.previous, own].contains(&life) || self.ended.contains(&life);
-            !is_own && life.number() >= self.previous.number()
+            let mut own_lives = self.earlier.iter().chain(&self.ended).chain([&Life(0), &own]);
+            life.number() >= oldest.number() && own_lives.all(|it| *it != life)
         };
         let lacks_any = report.is_some_and(|report| lacks(latest) || lacks(report.before));
         let lacks_any = planted!(lacks_any, flaw, SegmentsHideLives => false);
@@ -175,6 +228,7 @@ impl OwnLives {
     /// The replicas here have learnt what the disk has missed.
     pub(crate) fn note_missed(&mut self, missed: Missed) {
         self.missed = Some(missed);
+        self.is_old_copy |= missed == Missed::TrustedLife;
     }
 
     /// This process ends a life, and begins one `above` that of another disk.
@@ -223,7 +277,7 @@ mod tests {
                     Life::new(number, 7)
                 }
             };
-            heard.note(latest, life, Some(report));
+            heard.note(life, Some(report), true);
             latest = life;
         }
         (latest, heard)

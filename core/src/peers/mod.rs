@@ -12,8 +12,10 @@ mod large_calls;
 mod lives;
 mod order;
 mod rooms;
+mod stored_lives;
 mod under_way;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::bytes::put_u32;
@@ -37,7 +39,7 @@ use rooms::Rooms;
 pub(crate) struct Peer {
     pub(crate) node: NodeId,
     pub(crate) contact: Contact,
-    /// The latest life of the node that was heard.
+    /// The latest life of the node that this process has heard.
     pub(crate) life: Life,
     pub(crate) lives: HeardLives,
     pub(crate) newest: NewestHeartbeat,
@@ -139,6 +141,10 @@ pub(crate) struct Peers {
     /// What this engine tells others about its disk.
     pub(crate) disk: DiskReport,
     pub(crate) own_lives: OwnLives,
+    /// The lives of the nodes that only earlier processes have met.
+    recalled_lives: BTreeMap<NodeId, HeardLives>,
+    /// Whether the log has all that is known of lives.
+    pub(crate) has_stored_lives: bool,
     /// This node knows of users of the cluster.
     pub(crate) has_users: bool,
     /// A leader here loads a search index. Another node has just reported the same.
@@ -180,7 +186,7 @@ impl Peers {
             contact,
             epoch: Epoch(0),
             life: Life(0),
-            lives: HeardLives::default(),
+            lives: self.recalled_lives.remove(&node).unwrap_or_default(),
             newest: NewestHeartbeat::default(),
             heard: None,
             alive: false,
@@ -213,6 +219,11 @@ impl Peers {
         self.places.resize(self.places.len().max(at + 1), u32::MAX);
         self.places[at] = self.nodes.len() as u32;
         self.nodes.push(silent);
+    }
+
+    /// For how long this engine has run.
+    pub(crate) fn uptime(&self, now: Instant) -> Span {
+        now.since(self.begun_at)
     }
 
     pub(crate) fn peers(&self) -> &[Peer] {

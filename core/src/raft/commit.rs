@@ -13,7 +13,7 @@
 //! An entry is "on disk" once it is synced, but only under
 //! [`Fsync::Always`](crate::config::Fsync::Always). With the other settings it counts as soon as it
 //! is written. Then a loss of power may take a committed entry from a majority, and a later leader
-//! may lack it. A follower that still has the entry gives it up: see [`Raft::is_overruled`].
+//! may lack it. A follower that still has the entry gives it up: see [`witness`](super::witness).
 
 use crate::config::{Bug, planted};
 use crate::ids::{Index, NodeId};

@@ -151,7 +151,7 @@ impl Raft {
 
         // Whatever stops this campaign below, the replica tries again after the next timeout.
         self.plan_campaign(context.config.timing.election_timeout, context);
-        if self.is_election_under_way(context) {
+        if self.is_stopped() || self.is_election_under_way(context) {
             return;
         }
         // A majority with faster disks can elect a better leader.
@@ -410,7 +410,8 @@ impl Raft {
         assert!(!self.damaged, "a damaged replica cannot lead");
         self.role = Role::Leader;
         self.leader = Some(self.me);
-        self.note_leader(self.me);
+        self.note_leader(self.me, context.life);
+        self.refused_in = None;
         self.campaign_at = None;
         self.electing.end();
         let hold_until = self.end_of_earlier_leases(context);

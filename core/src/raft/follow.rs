@@ -3,10 +3,13 @@
 //! "On disk" does not always mean synced: see [`commit`](super::commit).
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::{Bug, Fsync, planted};
+use crate::config::{Bug, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, Life, NodeId, Term};
-use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message, take_entry};
+use crate::lineage::Lineage;
+use crate::message::{
+    self, AppendEntries, AppendRefused, AppendReply, EntryId, Message, take_entry,
+};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Context, Journal, Log, Raft, Role};
 use crate::time::{Instant, Span};
@@ -60,8 +63,8 @@ impl Raft {
             self.tell_term(from, context);
             return Ok(());
         }
-        if self.is_overruled(append, context)? {
-            self.say_overruled(from, append, context);
+        if self.is_contradicted_by(append)? {
+            self.contradict(from, append, context);
             return Ok(());
         }
         if !self.has_previous_entry(append, bug) {
@@ -69,10 +72,13 @@ impl Raft {
             return Ok(());
         }
         let Some(agreed) = self.take_entries(append, context)? else {
-            self.refuse(from, append, context);
+            self.contradict(from, append, context);
             return Ok(());
         };
         self.following.agreed = self.following.agreed.max(agreed);
+        if agreed >= self.commit {
+            self.refused_in = None;
+        }
         self.take_commit(append.commit, context.now, bug);
 
         // The next acknowledgement returns the round, which confirms the leader for its reads.
@@ -95,6 +101,10 @@ impl Raft {
         }
         let held = self.log.term(append.previous);
         let is_same = held == Some(append.previous_term);
+        // Old copies of disks may have used the same term again.
+        let is_other_term =
+            |_| self.has_other_entry(append.previous, append.previous_term, append.origin);
+        let is_same = is_same && !append.origin.is_some_and(is_other_term);
         planted!(is_same, bug, PreviousTermIgnored => held.is_some())
     }
 
@@ -130,66 +140,24 @@ impl Raft {
             && self.following.agreed == self.log.last()
     }
 
-    /// Whether the leader lacks entries that are committed here. A loss of power may have taken
-    /// them from a majority, if they were acknowledged before they were synced. Or an unclean
-    /// election has given them up, and this disk has turned up again.
-    fn is_overruled<J: Journal>(
-        &self,
-        append: &AppendEntries<'_>,
-        context: &Context<'_, J>,
-    ) -> Result<bool, Malformed> {
-        let bug = context.config.bug;
-        let skips_syncs = context.config.fsync != Fsync::Always || context.peers.some_skip_syncs;
-        let skips_syncs = planted!(skips_syncs, bug, OverruledStays => false);
-        // Without such a loss, every leader has all committed entries (Raft, section 5.4.3).
-        let may_have_lost = skips_syncs || self.has_missed_a_generation();
-        if !may_have_lost {
-            return Ok(false);
-        }
-        // The append names no entry that is committed here.
-        if append.previous > self.commit {
-            return Ok(false);
-        }
-        let differs = |index, term| match self.log.term(index) {
-            Some(held) => held != term,
-            // Terms never fall along a log: an entry of a later term than all here is another one.
-            None => term > self.log.term(self.log.before()).unwrap_or_default(),
-        };
-        let mut index = append.previous;
-        let mut differ = differs(index, append.previous_term);
-        let mut reader = Reader::new(append.entries);
-        while !differ
-            && index < self.commit
-            && let Some((term, _)) = take_entry(&mut reader)?
-        {
-            index = index.next();
-            differ = differs(index, term);
-        }
-        Ok(differ)
-    }
-
-    /// Whether an unclean election has come after all entries that are committed here.
-    fn has_missed_a_generation(&self) -> bool {
-        let present = self.term.generation();
-        let committed = || self.log.term(self.commit);
-        present > 0 && committed().is_some_and(|term| term.generation() < present)
-    }
-
-    /// Asks the leader for a snapshot of its state.
-    fn say_overruled<J: Journal>(
+    /// The leader lacks entries that are committed here: see [`witness`](super::witness). An
+    /// overruled replica asks for a snapshot. Any other names no earlier entry to try.
+    #[cold]
+    fn contradict<J: Journal>(
         &mut self,
-        to: NodeId,
+        leader: NodeId,
         append: &AppendEntries<'_>,
         context: &mut Context<'_, J>,
     ) {
-        if self.overruled_in.replace(self.term) != Some(self.term) {
-            let partition = self.partition;
-            let commit = self.commit;
-            context.events.push(Event::Overruled { partition, leader: to, commit });
+        let overruled = self.gives_way(leader, context);
+        let refused = append.previous;
+        // The leader would take this refusal for an ordinary one, and probe again at once.
+        if !overruled && refused == Index(0) {
+            return;
         }
-        let refusal = self.refusal(context.life);
-        let refusal = AppendRefused { refused: append.previous, overruled: true, ..refusal };
-        send_refusal(to, refusal, context);
+        let last = if overruled { Index(0) } else { refused };
+        let refusal = AppendRefused { refused, last, overruled, ..self.refusal(context.life) };
+        send_refusal(leader, refusal, context);
     }
 
     /// Whether this replica takes over the leader's state because the leader lacks entries that are
@@ -225,17 +193,18 @@ impl Raft {
         if term < self.term {
             return false;
         }
-        assert!(
-            term > self.term || self.role != Role::Leader,
-            "two leaders in one term: {from:?} and this one"
-        );
-        // A candidate of this term has lost its election (Raft, section 5.2).
+        // A candidate of this term has lost its election (Raft, section 5.2). A leader of this term
+        // has a rival that old copies of disks have elected.
         if term > self.term || self.role != Role::Follower {
             self.follow(term, StepDown::HigherTerm, context);
         }
         if self.leader != Some(from) {
+            let life = super::histories::life_of(from, context.peers);
+            if self.has_followed_other_than(from, life) {
+                self.following.restart();
+            }
             self.leader = Some(from);
-            self.note_leader(from);
+            self.note_leader(from, life);
             context.events.push(Event::Following { partition: self.partition, term, leader: from });
         }
         // No election timeout runs while a leader is heard. `leader_lost` begins the next one.
@@ -259,9 +228,9 @@ impl Raft {
             if index <= self.log.before() {
                 continue;
             }
-            match self.log.term(index) {
-                // The same term at the same index means the same entry (Raft, section 5.3).
-                Some(held) if held == term => continue,
+            match self.log.entry(index) {
+                // The term would be enough (Raft, section 5.3), but old copies may use it again.
+                Some(held) if held == (term, bytes) => continue,
                 Some(_) if index <= self.commit => return Ok(None),
                 Some(_) => self.cut(index, context),
                 None => {}
@@ -284,8 +253,9 @@ impl Raft {
     }
 
     /// Drops the entry at `index` and all behind it: the leader has another one there.
-    fn cut<J: Journal>(&mut self, index: Index, context: &mut Context<'_, J>) {
+    pub(super) fn cut<J: Journal>(&mut self, index: Index, context: &mut Context<'_, J>) {
         assert!(index > self.commit, "a committed entry may not be replaced");
+        self.set_aside_if_given_up(context);
         self.log.truncate(index.previous());
         self.configs.truncate(index.previous());
         self.durable = self.durable.min(index.previous());
@@ -347,6 +317,9 @@ impl Raft {
             return;
         }
         self.following.reply_due = false;
+        if self.refuses_leader() {
+            return;
+        }
         let bug = context.config.bug;
         // The leader may commit on the strength of this reply, so only entries on disk count.
         let durable = self.durable;
@@ -369,18 +342,20 @@ impl Raft {
     /// section 7).
     pub(crate) fn installed<J: Journal>(
         &mut self,
-        index: Index,
-        term: Term,
+        last: EntryId,
+        lineage: Lineage,
         config: Config,
         context: &Context<'_, J>,
     ) {
+        let index = last.index;
         let bug = context.config.bug;
         self.vote_floor = self.next_vote_floor(bug);
         let overruled = self.overruled_in.take().is_some();
         let may_lose = planted!(overruled, bug, SnapshotDropsNewer => true);
         assert!(index > self.commit || may_lose, "a snapshot may not take committed entries back");
         assert!(self.role != Role::Leader, "no snapshot replaces a leader's log");
-        self.log = Log::after(index, term);
+        self.refused_in = None;
+        self.log = Log::after_snapshot(last, lineage);
         self.configs = Configs::new(index, config);
         self.durable = index;
         self.commit = index;

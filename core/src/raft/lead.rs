@@ -13,7 +13,7 @@ use crate::raft::notice::Notices;
 use crate::raft::progress::{Disk, Progress, State};
 use crate::raft::transfer::Transfer;
 use crate::raft::{Context, Journal, Raft, Role};
-use crate::time::{Instant, Span};
+use crate::time::{Instant, Span, Stamp};
 
 /// The state of a leader.
 #[derive(Debug)]
@@ -376,12 +376,12 @@ impl Raft {
 
     /// An append without entries that follows `previous`. The follower counts as having been sent
     /// its commit index and its round.
-    pub(super) fn header(
+    pub(super) fn header<J>(
         &self,
         follower: &mut Progress,
         previous: Index,
         round: u64,
-        now: Instant,
+        context: &Context<'_, J>,
     ) -> AppendEntries<'static> {
         // A follower replies by itself only when new entries reach its disk.
         let is_new_round = round > follower.round_sent;
@@ -392,13 +392,26 @@ impl Raft {
             term: self.term,
             previous,
             previous_term: self.log.term(previous).unwrap_or_default(),
+            origin: self.origin_for(follower, previous, context),
             commit: self.commit,
             round,
             reply: is_new_round,
             heal: Index(0),
-            age: now.since(self.proposed_at),
+            age: context.now.since(self.proposed_at),
             entries: &[],
         }
+    }
+
+    /// The stamp that names the term of `previous`, unless the follower is known to have that term.
+    #[inline]
+    pub(super) fn origin_for<J>(
+        &self,
+        follower: &Progress,
+        previous: Index,
+        context: &Context<'_, J>,
+    ) -> Option<Stamp> {
+        let origin = self.log.lineage().at(previous).filter(|_| context.keeps_lineage)?;
+        origin.stamp.filter(|_| follower.state == State::Probe || follower.matched < origin.index)
     }
 
     /// Sends the entries from `nextIndex` on that fit into one message. With `reply`, the follower
@@ -411,7 +424,7 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         let previous = follower.next.previous();
-        let mut append = self.header(follower, previous, round, context.now);
+        let mut append = self.header(follower, previous, round, context);
         append.reply |= reply;
         // Memory has dropped that entry, so the header lacks its term.
         if previous < self.log.before() {
@@ -450,7 +463,7 @@ impl Raft {
         // If memory has dropped that entry, index 0 stands in for it, which all logs share.
         let held = self.log.term(previous).is_some();
         let previous = if held { previous } else { Index(0) };
-        let append = self.header(follower, previous, round, context.now);
+        let append = self.header(follower, previous, round, context);
         message::send(context.sends, follower.node.0, &Message::AppendEntries(append));
         self.send_repair(follower, append, context);
     }

@@ -5,9 +5,12 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::entry;
 use crate::ids::{Index, Term};
+use crate::lineage::{Lineage, Origin};
 use crate::message::EntryId;
 use crate::raft::term_starts::TermStarts;
+use crate::time::Stamp;
 
 /// Entries share chunks of about this many bytes, so that dropping old ones moves nothing.
 const CHUNK: usize = 64 << 10;
@@ -28,6 +31,8 @@ pub(crate) struct Log {
     /// Bytes of all entries up to `before`.
     dropped: u64,
     pub(super) starts: TermStarts,
+    /// Also of the entries that it has dropped.
+    lineage: Lineage,
 }
 
 #[derive(Clone, Debug)]
@@ -44,10 +49,46 @@ struct Entry {
     end: u64,
 }
 
+/// The stamp that names a term, if these bytes are its first entry.
+pub(super) fn origin_stamp(bytes: &[u8]) -> Option<Stamp> {
+    entry::decode(bytes).ok().map(|entry| entry.stamp).filter(|stamp| stamp.0 > 0)
+}
+
+/// The lineage of a snapshot that ends with `last`. Below the level of release 0.8, its header has
+/// none, and only the last term is known.
+pub(super) fn ending_with(mut lineage: Lineage, last: EntryId) -> Lineage {
+    lineage.truncate(last.index);
+    if last.index > Index(0) && lineage.at(last.index).is_none_or(|it| it.term != last.term) {
+        lineage = Lineage::default();
+        lineage.push(Origin { index: last.index, term: last.term, stamp: None });
+    }
+    lineage
+}
+
 impl Log {
     /// An empty log whose first entry will follow `before`.
     pub(crate) fn after(before: Index, before_term: Term) -> Self {
-        Self { before, before_term, ..Self::default() }
+        Self::after_snapshot(EntryId { term: before_term, index: before }, Lineage::default())
+    }
+
+    /// The same for a snapshot whose header has this lineage.
+    pub(crate) fn after_snapshot(last: EntryId, lineage: Lineage) -> Self {
+        let lineage = ending_with(lineage, last);
+        Self { before: last.index, before_term: last.term, lineage, ..Self::default() }
+    }
+
+    pub(crate) fn lineage(&self) -> &Lineage {
+        &self.lineage
+    }
+
+    /// Notes the next entry, if it begins a term.
+    #[inline]
+    fn note_origin(&mut self, term: Term, bytes: &[u8]) {
+        assert!(term >= self.last_term(), "terms never go back along a log");
+        if term > self.last_term() {
+            let index = self.last().next();
+            self.lineage.push(Origin { index, term, stamp: origin_stamp(bytes) });
+        }
     }
 
     /// The entry before the first one held.
@@ -143,7 +184,11 @@ impl Log {
     }
 
     pub(crate) fn append(&mut self, term: Term, record: u64, bytes: &[u8]) -> Index {
-        assert!(term >= self.last_term(), "terms never go back along a log");
+        self.note_origin(term, bytes);
+        self.push(term, record, bytes)
+    }
+
+    fn push(&mut self, term: Term, record: u64, bytes: &[u8]) -> Index {
         let full = |chunk: &Vec<u8>| !chunk.is_empty() && chunk.len() + bytes.len() > CHUNK;
         if self.chunks.back().is_none_or(full) {
             // The only chunk of a short log grows with it. Later chunks are likely to be filled.
@@ -171,7 +216,8 @@ impl Log {
 
     /// Appends an entry that keeps its buffer.
     pub(crate) fn append_shared(&mut self, term: Term, record: u64, bytes: Arc<Vec<u8>>) -> Index {
-        let index = self.append(term, record, &[]);
+        self.note_origin(term, &bytes);
+        let index = self.push(term, record, &[]);
         let entry = self.entries.back_mut().expect("it was just added");
         entry.end += bytes.len() as u64;
         entry.length = bytes.len() as u32;
@@ -182,6 +228,7 @@ impl Log {
     /// Drops every entry after `index`.
     pub(crate) fn truncate(&mut self, index: Index) {
         assert!(index >= self.before, "cannot truncate into the part that is no longer held");
+        self.lineage.truncate(index);
         while self.last() > index {
             let entry = self.entries.pop_back().expect("the log is longer than that");
             while self.first_chunk + self.chunks.len() as u64 > entry.chunk + 1 {

@@ -26,6 +26,7 @@
 //! | What if a disk is slow? | [`slow_disks`] |
 //! | What if a disk is damaged, empty or an old copy? | [`repair`], [`bootstrap`], [`sole`] |
 //! | What if a volume was mounted late? | [`returning`] |
+//! | What if old copies of disks have elected a leader? | [`witness`], [`histories`] |
 //! | What if most disks are lost? | [`unclean`], [`salvage`] |
 //!
 //! # Differences from the paper
@@ -53,6 +54,7 @@ mod follow;
 mod handover_grace;
 #[cfg(any(test, feature = "planted"))]
 pub mod harness;
+mod histories;
 mod lead;
 mod lease;
 mod log;
@@ -72,6 +74,7 @@ mod tests;
 mod transfer;
 mod unclean;
 mod vote;
+mod witness;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -87,6 +90,7 @@ use crate::rng::Chance;
 use crate::time::Instant;
 
 use crate::quorum::{Config, Configs};
+pub use histories::Side;
 pub(crate) use lead::Leading;
 pub(crate) use log::Log;
 pub(crate) use progress::{Disk, Progress, State};
@@ -131,6 +135,10 @@ pub(crate) trait Journal {
     fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>);
     /// Writes that the replica has been repaired after damage.
     fn repaired(&mut self, partition: PartitionId);
+    /// Whether the files have to be set aside now, to keep the entry with this record number.
+    fn set_aside(&mut self, _record: u64) -> bool {
+        false
+    }
     /// The term of an entry that memory has dropped, if all later entries can be read again.
     fn stored_term(&self, _partition: PartitionId, _index: Index) -> Option<Term> {
         None
@@ -143,6 +151,8 @@ pub(crate) struct Context<'a, J> {
     pub(crate) life: Life,
     pub(crate) config: &'a EngineConfig,
     pub(crate) flaw: Flaw,
+    /// Whether the cluster has the level of release 0.8, at which all nodes read lineages.
+    pub(crate) keeps_lineage: bool,
     pub(crate) peers: &'a Peers,
     pub(crate) chance: &'a mut Chance,
     pub(crate) journal: &'a mut J,
@@ -183,6 +193,9 @@ pub(crate) struct Raft {
     pub(crate) deleted_at: Option<Epoch>,
     /// The term whose leader lacks entries that are committed here.
     overruled_in: Option<Term>,
+    /// The same, if this replica keeps its entries and refuses that leader.
+    refused_in: Option<Term>,
+    histories: histories::Histories,
     /// This replica has dropped its log, which may have held the last copy of a committed entry.
     /// So it votes only for candidates that have an entry of this term, and so all earlier ones.
     vote_floor: Term,
@@ -253,6 +266,8 @@ impl Raft {
             may_be_new: true,
             deleted_at: None,
             overruled_in: None,
+            refused_in: None,
+            histories: histories::Histories::default(),
             vote_floor,
             installing: false,
             barred: false,

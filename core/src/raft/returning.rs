@@ -26,7 +26,7 @@
 use alloc::vec::Vec;
 
 use crate::config::{EngineConfig, Flaw, Fsync, planted};
-use crate::ids::{Index, NodeId, Term};
+use crate::ids::{Index, Life, NodeId, Term};
 use crate::message::{self, AskRepairs, EntryId, Message, Repairs};
 use crate::quorum::Config;
 use crate::raft::{Context, Journal, Raft};
@@ -48,6 +48,7 @@ pub(super) struct Returning {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LastLeader {
     node: NodeId,
+    life: Life,
     term: Term,
     /// If this replica is that leader: the last entry by which it has repaired a follower.
     last_repair: Option<Index>,
@@ -178,8 +179,14 @@ impl Raft {
 /// The other voters.
 impl Raft {
     /// This replica or another one leads in the current term.
-    pub(super) fn note_leader(&mut self, node: NodeId) {
-        self.last_leader = Some(LastLeader { node, term: self.term, last_repair: None });
+    pub(super) fn note_leader(&mut self, node: NodeId, life: Life) {
+        self.last_leader = Some(LastLeader { node, life, term: self.term, last_repair: None });
+    }
+
+    /// Whether another process has led in the current term. Only old copies of disks cause that.
+    pub(super) fn has_followed_other_than(&self, node: NodeId, life: Life) -> bool {
+        self.last_leader
+            .is_some_and(|it| it.term == self.term && (it.node, it.life) != (node, life))
     }
 
     /// This leader may repair a follower by the entry at `index`.

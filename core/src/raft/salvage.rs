@@ -55,7 +55,10 @@ impl Raft {
         {
             salvage.is_superseded |= *term >= self.term;
         }
-        matches!(message, Message::RequestVote(_) | Message::RequestVoteReply(_))
+        matches!(
+            message,
+            Message::RequestVote(_) | Message::RequestVoteReply(_) | Message::History(_)
+        )
     }
 
     /// The entry by which an unclean election ranks this copy: its last, less those that it lacks.

@@ -80,7 +80,7 @@ impl Raft {
                 bytes - entry.len() < context.config.limits.append_bytes.max(1)
             };
             let (first, rest) = entries.split_at(entries.iter().take_while(fits).count());
-            let mut append = self.header(follower, follower.next.previous(), round, context.now);
+            let mut append = self.header(follower, follower.next.previous(), round, context);
             append.previous_term = previous_term;
             // A follower that has these entries already would not reply by itself.
             append.reply = append.reply || rest.is_empty();

@@ -63,6 +63,7 @@ impl Raft {
                 term: self.term,
                 previous,
                 previous_term,
+                origin: self.origin_for(follower, previous, context),
                 commit: self.commit,
                 round: 0,
                 reply: false,

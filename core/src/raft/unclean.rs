@@ -9,7 +9,8 @@
 //!
 //! * **No write is lost that a readable copy holds.** The log of the winner is as up to date as
 //!   every other one, so it has each committed entry of theirs (Raft, section 5.4.1). Only a
-//!   [salvaged](super::salvage) copy has holes: then the copy that lacks less wins.
+//!   [salvaged](super::salvage) copy has holes: then the copy that lacks less wins. Of two
+//!   [histories](super::histories) it has one, and the replicas of the other set their files aside.
 //! * **No second leader arises.** A replica that is slow, stopped or cut off does not vote, so the
 //!   election fails. Once all have voted, no replica acknowledges entries of an earlier term.
 //! * **The setting does nothing while intact replicas can elect a leader.** The pre-votes say who
@@ -170,6 +171,9 @@ impl Raft {
         if self.has_only_remains() || self.installing || context.peers.stalled {
             return;
         }
+        if !self.may_stand_for_history(context) {
+            return;
+        }
         let row = ring.row(self.partition);
         // A salvaged copy may lead only alone: see `salvage`.
         if self.is_salvaged() && row.voters() != [self.me] {
@@ -275,6 +279,8 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) -> bool {
         let is_up_to_date = (request.last_term, request.last) >= self.unclean_rank();
+        // A log of another history is no better copy, whatever its term.
+        let is_up_to_date = is_up_to_date || self.lacks_kept_history(context);
         // Keys in damaged files are still better than an empty log.
         let would_lose_remains = self.has_only_remains() && request.last == Index(0);
         let is_best = is_up_to_date && !would_lose_remains;
@@ -344,7 +350,7 @@ impl Raft {
         let others = electorate.iter().copied().filter(|node| !is_intact(node));
         let own = (self.damaged || self.lacks_entries()).then_some(self.me);
         let damaged: Vec<_> = others.chain(own).collect();
-        self.unclean.missed_move || self.lacks_intact_quorum(&damaged)
+        self.is_stopped() || self.unclean.missed_move || self.lacks_intact_quorum(&damaged)
     }
 
     /// Votes for itself. The replica stays a follower meanwhile, as a damaged one must.

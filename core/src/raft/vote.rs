@@ -51,6 +51,11 @@ impl Raft {
             return;
         }
 
+        // Only an operator chooses between two histories.
+        if self.is_stopped() && !is_unclean {
+            return;
+        }
+
         // The candidate's term is over (Raft, section 5.1).
         if request.term < self.term {
             self.refuse_vote(from, request, context);

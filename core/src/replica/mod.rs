@@ -282,6 +282,7 @@ impl Replica {
                 raft.on_ask_repairs(from, *question, &mut context.raft());
             }
             Message::Repairs(reply) => raft.on_repairs(from, *reply, &mut context.raft()),
+            Message::History(report) => raft.on_history(from, report, &mut context.raft())?,
             other => unreachable!("the engine takes {other:?} itself"),
         }
         Ok(())

@@ -89,6 +89,7 @@ impl Replica {
         let raft = &mut self.base.raft;
         raft.ask_if_blank(only, &mut context.raft());
         raft.ask_for_repairs(only, &mut context.raft());
+        only.inspect(|node| raft.ask_for_history(*node, &mut context.raft()));
         raft.is_unborn() || raft.is_returning()
     }
 }
@@ -142,10 +143,47 @@ impl Replica {
         self.base.raft.begin(&mut context.raft());
     }
 
+    /// At each heartbeat: notes the commit index on disk, and looks for a second history. Returns
+    /// whether a leader has resigned.
+    pub(crate) fn on_heartbeat(&mut self, context: &mut Context<'_>) -> bool {
+        self.note_commit(context);
+        let led = self.base.raft.leads();
+        self.compare_histories(context);
+        led && !self.base.raft.leads()
+    }
+
+    fn compare_histories(&mut self, context: &mut Context<'_>) {
+        let ring = context.ring;
+        let row = ring.row(self.base.id);
+        if !row.has(context.config.node) {
+            row.nodes().for_each(|node| context.need(node));
+        }
+        self.base.raft.compare_histories(row, &mut context.raft());
+    }
+
+    /// The ring leaves this replica out. Returns whether it may be deleted now.
+    pub(crate) fn clear_for_deletion(&mut self, context: &mut Context<'_>) -> bool {
+        if !self.is_idle(context) {
+            return false;
+        }
+        let is_clear = self.base.raft.clear_for_deletion(&mut context.raft());
+        if !is_clear {
+            self.compare_histories(context);
+        }
+        is_clear
+    }
+
+    fn note_commit(&self, context: &mut Context<'_>) {
+        if let Some(entry) = self.base.raft.commit_to_note(&context.raft()) {
+            context.wal.note_commit(self.base.id, entry, context.now.mono);
+        }
+    }
+
     /// The node is about to stop, so a leader transfers its leadership. Without a successor it
     /// resigns, once it has published its events. A very large write ends first, because it may
     /// take longer than a transfer can.
     pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
+        self.note_commit(context);
         if !self.base.raft.leads() {
             return;
         }

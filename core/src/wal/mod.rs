@@ -7,6 +7,7 @@ mod clear;
 mod history;
 mod kept;
 mod load;
+mod notes;
 mod padding;
 mod partition;
 mod places;
@@ -50,6 +51,7 @@ pub use crate::compat::wal::*;
 use crate::config::Fsync;
 use crate::event::Event;
 use crate::ids::{ClusterId, EngineId, Index, NodeId, PartitionId, Term};
+use crate::message::EntryId;
 use crate::outputs::FileId;
 use crate::time::Span;
 
@@ -246,6 +248,8 @@ pub struct RecoveredPartition {
     pub hard_state: (Term, Option<NodeId>),
     /// As in [`Wal::raise_vote_floor`].
     pub vote_floor: Term,
+    /// The last entry that the log has noted as committed. It may have been lost or replaced since.
+    pub(crate) commit: EntryId,
     /// The snapshot that the log names: last index, its term, and the chunks. Without salvage,
     /// `None` if it cannot be read; with salvage, unreadable chunks are empty.
     pub snapshot: Option<(Index, Term, Vec<Vec<u8>>)>,

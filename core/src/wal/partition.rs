@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::places::{Placed, Places};
 use super::record::{PartitionState, Position, SnapshotFile};
 use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::message::EntryId;
 
 /// The state of one partition in the log that is being written.
 #[derive(Debug)]
@@ -23,6 +24,8 @@ pub(super) struct PartitionLog {
     pub(super) installing: u32,
     /// See [`SnapshotFile::vote_floor`]: the value for the next snapshot.
     pub(super) vote_floor: Term,
+    /// The last entry that is noted as committed.
+    pub(super) commit: EntryId,
     pub(super) last: Index,
     /// The first index of each term, back to the snapshot.
     terms: Vec<(Index, Term)>,
@@ -42,6 +45,7 @@ impl PartitionLog {
             valid_from: Position::default(),
             installing: 0,
             vote_floor: Term(0),
+            commit: EntryId::default(),
             last: Index(0),
             terms: Vec::new(),
             highest: VecDeque::new(),

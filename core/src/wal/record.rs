@@ -7,6 +7,7 @@ use crate::bytes::{
     Malformed, Reader, checksum, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64,
 };
 use crate::ids::{ClusterId, EngineId, Index, Life, NodeId, PartitionId, Term};
+use crate::message::EntryId;
 use crate::outputs::FileId;
 
 /// The version of the format. No other version can be read.
@@ -38,6 +39,8 @@ const KIND_SNAPSHOT: u8 = 6;
 const KIND_REPAIRED: u8 = 7;
 const KIND_TRIM: u8 = 8;
 const KIND_GAP: u8 = 9;
+const KIND_LIVES: u8 = 10;
+const KIND_COMMIT: u8 = 11;
 
 /// The position of a record in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -150,6 +153,16 @@ pub(super) struct PartitionState {
     pub(super) snapshot: Option<SnapshotFile>,
 }
 
+/// What an engine knows of lives.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Lives {
+    /// The latest lives of this log, oldest first. It has had each life of its node since the first
+    /// of them, or has missed it without knowing.
+    pub(super) own: Vec<Life>,
+    /// The engine's own bytes. Without them, the log has no such record.
+    pub(super) note: Vec<u8>,
+}
+
 /// The content of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Record<'a> {
@@ -182,6 +195,9 @@ pub(super) enum Record<'a> {
     Trim(u64),
     /// This many bytes that are neither read nor written.
     Gap(u32),
+    Lives(Lives),
+    /// The partition has committed this entry.
+    Commit(PartitionId, EntryId),
 }
 
 /// Appends `record`, which will be written at `position`, to `buffer`. Returns its checksum, which
@@ -370,6 +386,8 @@ fn kind_of(record: &Record<'_>) -> u8 {
         Record::Repaired(_) => KIND_REPAIRED,
         Record::Trim(_) => KIND_TRIM,
         Record::Gap(_) => KIND_GAP,
+        Record::Lives(_) => KIND_LIVES,
+        Record::Commit(..) => KIND_COMMIT,
     }
 }
 
@@ -409,6 +427,15 @@ fn put_body(buffer: &mut Vec<u8>, record: &Record<'_>) {
         }
         Record::Repaired(partition) => put_u32(buffer, partition.0),
         Record::Gap(_) => {}
+        Record::Lives(lives) => {
+            put_u8(buffer, lives.own.len() as u8);
+            lives.own.iter().for_each(|life| put_u64(buffer, life.0));
+            put_bytes(buffer, &lives.note);
+        }
+        Record::Commit(partition, entry) => {
+            put_u32(buffer, partition.0);
+            entry.put(buffer);
+        }
     }
 }
 
@@ -439,6 +466,12 @@ fn take_body(kind: u8, lag: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
         },
         KIND_REPAIRED => Record::Repaired(PartitionId(reader.u32()?)),
         KIND_TRIM => Record::Trim(reader.u64()?),
+        KIND_LIVES => {
+            let count = reader.u8()?;
+            let own = (0..count).map(|_| reader.u64().map(Life)).collect::<Result<_, _>>()?;
+            Record::Lives(Lives { own, note: reader.bytes()?.to_vec() })
+        }
+        KIND_COMMIT => Record::Commit(PartitionId(reader.u32()?), EntryId::take(&mut reader)?),
         KIND_GAP => return Ok(Record::Gap(body.len() as u32)),
         _ => return Err(Malformed),
     };

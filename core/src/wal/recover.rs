@@ -333,6 +333,11 @@ impl WalRecovery {
         let last = self.known.life;
         let life = planted!(new, self.bug, LifeReused => if last > Life(0) { last } else { new });
         wal.previous_life = last;
+        wal.lives = self.known.lives;
+        // Below the level of release 0.8 there is no list, and after damage it may have a gap.
+        if wal.lives.own.last() != Some(&last) {
+            wal.lives.own = [last].into();
+        }
         wal.begin_life(number, life, self.tail);
         wal.trim_due = true;
         (recovered, wal)
@@ -540,6 +545,8 @@ impl WalRecovery {
                 replay.discard_before(valid_from);
             }
             Record::Repaired(partition) => self.partition(partition).damaged = false,
+            Record::Lives(ref lives) => self.known.lives.clone_from(lives),
+            Record::Commit(partition, entry) => self.partition(partition).commit = entry,
             Record::Trim(oldest) => self.known.oldest = self.known.oldest.max(oldest),
             Record::Entry { .. } | Record::Mark(_) | Record::Gap(_) => {
                 unreachable!("`others` has no such records")

@@ -11,7 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::partition::PartitionLog;
-use super::record::SnapshotFile;
+use super::record::{Lives, SnapshotFile};
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
 use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::event::Event;
@@ -50,6 +50,8 @@ pub struct Regrouping {
     copies: BTreeMap<PartitionId, (SnapshotFile, EngineId)>,
     ring: Option<Ring>,
     life: Life,
+    /// What each old engine knows of lives.
+    lives: BTreeMap<EngineId, Lives>,
     /// Whether partitions without a record are damaged in any old log.
     damaged: bool,
     flaw: Flaw,
@@ -72,8 +74,8 @@ impl Regrouping {
             WalRecovery::new(identity, segment_bytes, &[], Bug::None).finish(Beginning::default()).1
         };
         let logs = NewLogs((0..engines).map(log).collect());
-        let (reading, moves, copies, ring, life, damaged, flaw) = <_>::default();
-        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, damaged, flaw }
+        let (reading, moves, copies, ring, life, lives, damaged, flaw) = <_>::default();
+        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, lives, damaged, flaw }
     }
 
     /// See [`crate::Engine::plant`].
@@ -127,6 +129,7 @@ impl Regrouping {
         }
         self.ring = self.ring.take().into_iter().chain(ring).max_by_key(Ring::epoch);
         self.life = self.life.max(old.life);
+        self.lives.insert(from, old.lives.clone());
         self.damaged = self.damaged || old.damaged;
         for (&id, log) in &old.partitions {
             if self.logs.takes(id) {
@@ -161,6 +164,9 @@ impl Regrouping {
                 self.moves.push((file.file_id(id), from, new.identity.engine));
             }
             new.raise_life(self.life, 0, self.damaged);
+            // All nodes choose the same predecessor, so what they know of each other still fits.
+            let predecessor = EngineId(new.identity.engine.0 % self.old.engines);
+            new.lives = self.lives.get(&predecessor).cloned().unwrap_or_default();
         }
         core::mem::take(&mut self.moves)
     }
@@ -182,6 +188,7 @@ fn take_over(old: &PartitionLog, new: &mut PartitionLog) {
     assert_eq!(new.last, old.last, "the new log has all entries");
     new.damaged = old.damaged;
     new.hard_state = old.hard_state;
+    new.commit = old.commit;
     new.logged = old.logged;
     new.durable = old.logged;
 }

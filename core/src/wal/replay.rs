@@ -5,10 +5,11 @@ use alloc::vec::Vec;
 use super::load::LoggedEntry;
 use super::partition::PartitionLog;
 use super::places::Placed;
-use super::record::{Hole, Position, SnapshotFile, Tail};
+use super::record::{Hole, Lives, Position, SnapshotFile, Tail};
 use super::scan::EntryHead;
 use super::{Entries, Outline, RecoveredPartition};
 use crate::ids::{Index, Life, NodeId, Term};
+use crate::message::EntryId;
 
 /// State of the last header and the records after it.
 #[derive(Debug, Default)]
@@ -17,6 +18,8 @@ pub(super) struct Known {
     pub(super) oldest: u64,
     pub(super) damaged: bool,
     pub(super) life: Life,
+    /// The last note on lives.
+    pub(super) lives: Lives,
     /// The segment before the last one, if that is early.
     pub(super) unsynced: Option<Tail>,
 }
@@ -30,6 +33,7 @@ pub(super) struct PartitionReplay {
     pub(super) is_salvaged: bool,
     pub(super) damaged: bool,
     pub(super) hard_state: (Term, Option<NodeId>),
+    pub(super) commit: EntryId,
     pub(super) snapshot: Option<SnapshotFile>,
     pub(super) chunks: Option<Vec<Vec<u8>>>,
     pub(super) valid_from: Position,
@@ -58,6 +62,7 @@ impl PartitionReplay {
         Self {
             damaged,
             hard_state: (Term(0), None),
+            commit: EntryId::default(),
             snapshot: None,
             chunks: None,
             valid_from: Position::default(),
@@ -166,6 +171,7 @@ impl PartitionReplay {
         assert_eq!(self.passed, self.entries.len(), "all chosen entries are read");
         let mut log = PartitionLog::new(self.damaged);
         log.hard_state = self.hard_state;
+        log.commit = self.commit;
         log.valid_from = self.valid_from;
         if let Some(snapshot) = self.snapshot {
             log.restart(snapshot.index, snapshot.term);
@@ -190,7 +196,19 @@ impl PartitionReplay {
         let snapshot = snapshot.map(|(snapshot, chunks)| (snapshot.index, snapshot.term, chunks));
         let hard_state = self.hard_state;
         let damaged = self.damaged;
+        let commit = self.commit;
 
-        (log, RecoveredPartition { hard_state, vote_floor, snapshot, entries, beyond, damaged })
+        (
+            log,
+            RecoveredPartition {
+                hard_state,
+                vote_floor,
+                commit,
+                snapshot,
+                entries,
+                beyond,
+                damaged,
+            },
+        )
     }
 }

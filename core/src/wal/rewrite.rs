@@ -84,9 +84,11 @@ impl<'a, E> Rewrite<'a, E> {
         for (id, old) in &self.old.partitions {
             let new = self.new.partition(*id);
             new.hard_state = old.hard_state;
+            new.commit = old.commit;
             new.damaged = old.damaged || !self.complete.contains(id);
         }
         self.new.raise_life(self.old.life, 0, self.old.damaged);
+        self.new.lives.clone_from(&self.old.lives);
         assert!(self.new.life > self.old.life, "lives only grow");
         self.settle()
     }

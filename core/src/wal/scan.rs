@@ -306,6 +306,8 @@ impl Scanned {
                 self.push_other(Record::Snapshot { partition, valid_from, snapshot })
             }
             Record::Repaired(partition) => self.push_other(Record::Repaired(partition)),
+            Record::Lives(lives) => self.push_other(Record::Lives(lives)),
+            Record::Commit(partition, entry) => self.push_other(Record::Commit(partition, entry)),
             Record::Trim(oldest) => self.push_other(Record::Trim(oldest)),
         };
         self.items.push(Item::Record { from, end, crc, content });

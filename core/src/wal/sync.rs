@@ -281,8 +281,13 @@ impl Wal {
 
     fn plan_sync(&mut self, now: Instant) {
         if self.fsync == Fsync::Interval {
-            self.syncs.deadline.get_or_insert(now.plus(self.sync_every));
+            self.sync_by(now.plus(self.sync_every));
         }
+    }
+
+    /// Syncs the log by this time, even if nothing waits for that.
+    pub(super) fn sync_by(&mut self, deadline: Instant) {
+        self.syncs.deadline = Instant::earlier(self.syncs.deadline, Some(deadline));
     }
 
     /// Requests what is due in each free queue. Without overlap, the log and snapshots take turns.

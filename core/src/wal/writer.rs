@@ -3,13 +3,14 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
+use alloc::vec;
 use alloc::vec::Vec;
 
 use super::kept::Kept;
 use super::partition::PartitionLog;
 use super::places::Placed;
 use super::reads::Reads;
-use super::record::{COPY_DISTANCE, Header, Hole, Position, Record, SnapshotFile, Tail};
+use super::record::{COPY_DISTANCE, Header, Hole, Lives, Position, Record, SnapshotFile, Tail};
 use super::snapshot::SnapshotWriter;
 use super::sync::Syncs;
 use super::write_buffer::WriteBuffer;
@@ -39,6 +40,9 @@ pub struct Wal {
     pub(super) life: Life,
     /// The last life that recovery has found on the disk, or 0.
     pub(super) previous_life: Life,
+    pub(super) lives: Lives,
+    /// The number of entries in this life when the driver last set the files aside.
+    pub(super) set_aside_at: Option<u64>,
     /// Whether the next segment is the first one of this life.
     pub(super) life_due: bool,
     pub(super) partitions: BTreeMap<PartitionId, PartitionLog>,
@@ -153,6 +157,8 @@ impl Wal {
         let number = above.number().max(self.number) + 1;
         self.life = Life::new(number, salt);
         self.life_due = true;
+        // The replicas are about to learn of all that the disk has missed below this life.
+        self.lives.own.clear();
         self.damaged |= damaged;
     }
 
@@ -304,6 +310,8 @@ impl Wal {
             sync_every: Span(0),
             life: Life(0),
             previous_life: Life(0),
+            lives: Lives::default(),
+            set_aside_at: None,
             life_due: false,
             partitions: BTreeMap::new(),
             damaged: false,
@@ -339,6 +347,7 @@ impl Wal {
     /// Begins the first segment of a life.
     pub(super) fn begin_life(&mut self, number: u64, life: Life, previous: Tail) {
         self.life = life;
+        self.note_own_life();
         if self.oldest == 0 {
             self.oldest = number;
         }
@@ -371,16 +380,23 @@ impl Wal {
             holes: self.holes.clone(),
             ends,
         });
-        let states: Vec<_> =
-            self.partitions.iter().map(|(&partition, log)| log.state(partition)).collect();
+        let mut checkpoint = vec![header];
+        for (&partition, log) in &self.partitions {
+            checkpoint.push(Record::Partition(log.state(partition)));
+            if log.commit.index > Index(0) {
+                checkpoint.push(Record::Commit(partition, log.commit));
+            }
+        }
+        if !self.lives.note.is_empty() {
+            checkpoint.push(Record::Lives(self.lives.clone()));
+        }
         self.sum_snapshots();
         for copy in 0..2 {
             if copy > 0 {
                 self.put(&Record::Gap(COPY_DISTANCE as u32));
             }
-            self.put(&header);
-            for &state in &states {
-                self.put(&Record::Partition(state));
+            for record in &checkpoint {
+                self.put(record);
             }
         }
         self.checkpoint_end = self.end().offset;

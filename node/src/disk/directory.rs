@@ -21,6 +21,7 @@ use super::names::{file_name, parse_name};
 use super::past::is_ring;
 use super::private::{create_directory, private_file};
 use super::retention::Retention;
+use super::set_aside::set_aside;
 use super::sweeper::{Job, Sweeper};
 use super::synced::{HadLog, SyncedFile};
 use super::{Disk, is_damage};
@@ -196,6 +197,18 @@ impl Directory {
 }
 
 impl Disk for Directory {
+    fn set_aside(&mut self) -> io::Result<()> {
+        let data_dir = self.path.parent().expect("an engine's folder is in the data directory");
+        let aside = set_aside(data_dir).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot set its files aside: {error}"))
+        })?;
+        tracing::warn!(
+            path = %aside.display(),
+            "the writes that the accepted loss gives up are kept here, for `driftless export`"
+        );
+        Ok(())
+    }
+
     fn list(&mut self) -> io::Result<Vec<(FileId, u64)>> {
         let mut files = Vec::new();
         let entries = match fs::read_dir(&self.path) {

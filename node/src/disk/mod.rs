@@ -17,6 +17,7 @@ mod private;
 mod reader;
 mod rescue;
 mod retention;
+mod set_aside;
 mod spare;
 mod stopped;
 mod sweeper;
@@ -143,6 +144,10 @@ pub trait Disk: Send {
     }
     /// Notes durably that the files may hold data of a level. A simulated disk need not.
     fn raise_level(&mut self, _level: Level) -> io::Result<()> {
+        Ok(())
+    }
+    /// Keeps the files of all engines as they are now. A simulated disk need not.
+    fn set_aside(&mut self) -> io::Result<()> {
         Ok(())
     }
     /// Bytes that the files of all engines together may take.

@@ -161,6 +161,11 @@ impl DiskQueue {
         Ok(())
     }
 
+    /// See [`Disk::set_aside`]. The calling thread waits for the disk.
+    pub(crate) fn set_aside(&self) -> io::Result<()> {
+        self.disk()?.set_aside()
+    }
+
     /// Takes an end that the worker should store soon.
     pub(crate) fn note_synced(&self, end: Option<SyncedEnd>) {
         let is_new = end.is_some() && std::mem::replace(&mut self.lock().synced_end, end) != end;

@@ -18,6 +18,7 @@ mod excerpt;
 mod files;
 mod gossip;
 mod health;
+mod histories;
 mod history;
 mod indexes;
 mod key;

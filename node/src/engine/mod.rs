@@ -512,7 +512,10 @@ impl Driver {
         }
         self.disk.note_synced(self.engine.synced_end());
         let submit = |()| self.disk.submit(&mut self.out.disk, &mut self.inputs.synced);
-        if let Err(error) = self.disk.allow(self.engine.stored_level()).and_then(submit) {
+        let sets_aside = self.out.events.iter().any(|it| matches!(it, Event::SetsAside { .. }));
+        let kept = if sets_aside { self.disk.set_aside() } else { Ok(()) };
+        let allow = |()| self.disk.allow(self.engine.stored_level());
+        if let Err(error) = kept.and_then(allow).and_then(submit) {
             self.disk_error = Some(error);
         }
         if let Some(read) = self.engine.extra_outputs().read {

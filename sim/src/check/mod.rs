@@ -84,8 +84,8 @@ pub use cluster::{
 };
 pub use consensus::{
     applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
-    damage_remembered, durable_quorum, election_safety, leader_completeness, learner_not_ahead,
-    log_matching, match_index, promise_is_durable, repair_is_new, state_equal,
+    damage_remembered, durable_quorum, election_safety, history_kept, leader_completeness,
+    learner_not_ahead, log_matching, match_index, promise_is_durable, repair_is_new, state_equal,
     state_machine_safety, term_monotonic, term_start_kept,
 };
 pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};

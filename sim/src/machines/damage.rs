@@ -28,6 +28,7 @@ impl Context<'_> {
         let thread = chance.up_to(u64::from(self.options.engines) - 1) as usize;
         let disk = &mut self.machines.nodes[node].threads[thread].disk;
         let Some((file, at)) = disk.damage(how, chance) else { return };
+        self.findings.disks.iter_mut().for_each(|disks| disks.harmed(node));
         self.machines.nodes[node].damaged = true;
         self.machines.nodes[node].has_lost_disk = true;
         self.checkers.disk_damaged(NodeId(node as u32 + 1));
@@ -42,11 +43,14 @@ impl Context<'_> {
         let disks = self.machines.nodes[node].threads.iter_mut().map(|thread| &mut thread.disk);
         if how == Damage::Wiped {
             disks.for_each(Disk::wipe);
+            self.findings.disks.iter_mut().for_each(|disks| disks.harmed(node));
             // It may reach no other node before it starts. Only a lone founder has to.
             self.machines.nodes[node].joined &= self.options.founders() == 1;
             self.checkers.disk_damaged(name);
         } else {
-            disks.for_each(Disk::put_back);
+            let swaps = how == Damage::Swapped;
+            disks.for_each(if swaps { Disk::swap } else { Disk::put_back });
+            self.findings.disks.iter_mut().for_each(|disks| disks.put_back(node, swaps));
             self.machines.nodes[node].has_hidden_loss = true;
             self.checkers.put_back(name);
         }

@@ -1,6 +1,7 @@
 //! The violations that are found outside of `Checkers`.
 
 use crate::check::eventual::EventualCheckers;
+use crate::check::history_kept::{self, HistoryKept};
 use crate::check::{Moment, Violation};
 use crate::machines::Context;
 
@@ -13,12 +14,18 @@ pub(crate) struct Findings {
     pub(crate) eventual: EventualCheckers,
     /// The first violation that the simulation itself found.
     pub(crate) own_violation: Option<Violation>,
+    /// Only in scenarios that ask for it.
+    pub(crate) disks: Option<HistoryKept>,
+    /// Whether partitions may have two histories. The other checkers know only one.
+    pub(crate) allows_forks: bool,
 }
 
 impl Findings {
     /// Keeps the first violation.
     pub(crate) fn report(&mut self, violation: Violation) {
-        self.own_violation.get_or_insert(violation);
+        if !self.allows_forks || [history_kept::NAME, "Recovery"].contains(&violation.checker) {
+            self.own_violation.get_or_insert(violation);
+        }
     }
 }
 

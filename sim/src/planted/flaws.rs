@@ -229,6 +229,14 @@ const WITNESSES: &[Witness] = &[
     witness!(RewritesRunAnywhere, "AckIsTrue", "eventual/eventual_acknowledgements_are_true"),
     witness!(WaitAofSkipsSync, "AckIsTrue", "replication/wait_counts_synced_and_living_replicas"),
     witness!(WaitCountsDead, "AckIsTrue", "replication/wait_counts_synced_and_living_replicas"),
+    witness!(LivesNotStored, "LeaderCompleteness", "repair/a_write_outlasts_a_forgotten_volume"),
+    witness!(RestartsHideLives, "LeaderCompleteness", "repair/restarts_do_not_hide_an_old_copy"),
+    witness!(CommitNotNoted, "HistoryKept", "repair/a_witness_stops_a_second_history"),
+    witness!(WitnessGivesWay, "HistoryKept", "repair/a_witness_stops_a_second_history"),
+    witness!(SnapshotHidesHistory, "HistoryKept", "repair/a_snapshot_replaces_no_other_history"),
+    witness!(SecondHistoryServes, "HistoryKept", "repair/a_witness_stops_a_second_history"),
+    witness!(HigherTermIsKept, "expect", "repair/the_history_with_the_later_lives_is_kept"),
+    witness!(MovedAwayUnchecked, "HistoryKept", "repair/a_second_history_moves_no_witness_away"),
 ];
 
 thread_local! {

@@ -124,6 +124,9 @@ impl Parser<'_> {
             "catch-up" => self.catch_up()?,
             "fill-disk" => self.fill_disk()?,
             "judge-acks" => on_world(World::judge_acknowledgements),
+            "watch-disks" => on_world(World::watch_disks),
+            "allow-forks" => on_world(World::allow_forks),
+            "judge-histories" => on_world(World::judge_histories),
             "read-after-wait" => on_world(World::read_after_wait),
             "limit-disk" => {
                 let target = self.target()?;

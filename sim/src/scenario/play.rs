@@ -77,7 +77,8 @@ fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<F
             return Ok(None);
         }
     }
-    if !lines.iter().any(|line| matches!(line.action, Action::Finish)) {
+    let has_finished = lines.iter().any(|line| matches!(line.action, Action::Finish));
+    if !has_finished && !world.findings.allows_forks {
         world.checkers.at_end(Moment(world.now()));
         world.check_serial_orders();
         world.judge_undos();

@@ -37,6 +37,9 @@ fn partition_of(event: &Event) -> Option<PartitionId> {
         | Event::SteppedDown { partition, .. }
         | Event::Truncated { partition, .. }
         | Event::Overruled { partition, .. }
+        | Event::TwoHistories { partition, .. }
+        | Event::GivenUp { partition, .. }
+        | Event::SetsAside { partition }
         | Event::Born { partition }
         | Event::Repaired { partition, .. }
         | Event::ReplicaCreated { partition }
@@ -106,6 +109,13 @@ pub fn describe(event: &Event) -> String {
         Event::Overruled { partition, leader, commit } => {
             format!("p{} is overruled by n{} below {}", partition.0, leader.0, commit.0)
         }
+        Event::TwoHistories { partition, node } => {
+            format!("p{} stops: n{} has another history", partition.0, node.0)
+        }
+        Event::GivenUp { partition, commit } => {
+            format!("p{} is given up with {} entries", partition.0, commit.0)
+        }
+        Event::SetsAside { partition } => format!("p{} sets the files aside", partition.0),
         Event::TornTail { file, offset } => format!("torn tail: {file:?} at {offset}"),
         Event::Damaged { file, offset } => format!("damage: {file:?} at {offset}"),
         Event::RingChanged { epoch } => format!("has the ring of epoch {}", epoch.0),

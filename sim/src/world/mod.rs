@@ -94,7 +94,7 @@ pub struct World {
     pub trace: Trace,
     /// Statistics.
     pub counts: Counts,
-    findings: Findings,
+    pub(crate) findings: Findings,
     pub(crate) machines: Machines,
     pub(crate) connections: Connections,
     workloads: Workloads,
@@ -196,7 +196,7 @@ impl World {
     pub fn violation(&self) -> Option<&Violation> {
         let found =
             self.checkers.violations().first().or(self.findings.eventual.violations().first());
-        found.or(self.findings.own_violation.as_ref())
+        found.filter(|_| !self.findings.allows_forks).or(self.findings.own_violation.as_ref())
     }
 
     /// Plays all events of the next moment, then a turn of each engine they concern. The nemesis

@@ -57,6 +57,7 @@ impl World {
         machine.paused = false;
         machine.retiring = false;
         machine.boot += 1;
+        self.findings.disks.iter_mut().for_each(|disks| disks.started(node));
         for thread in 0..self.options.engines as usize {
             self.recover(node, thread);
         }
@@ -117,7 +118,9 @@ impl World {
             Ok(engine) => {
                 let at = Moment(self.machines.now);
                 let id = NodeId(node as u32 + 1);
-                self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
+                if !self.findings.allows_forks {
+                    self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
+                }
                 self.findings.eventual.recovered(at, id, &engine);
                 // The last process may have written a ring, and ended before it followed it.
                 let unseen = self.machines.rings.lacks(engine.ring().epoch());

@@ -103,6 +103,7 @@ impl World {
     pub fn copy_disk(&mut self, node: usize) {
         self.machines.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
         self.effects.copied = Some(node);
+        self.findings.disks.iter_mut().for_each(|disks| disks.copied(node));
     }
 
     /// Lets no sync of a node return for a while.

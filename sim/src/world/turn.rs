@@ -15,8 +15,8 @@ use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
 use crate::check::{
-    Moment, arrivals_fit, committed_immutable, index_is_derived, short_turns, state_equal,
-    within_budget,
+    Moment, Violation, arrivals_fit, committed_immutable, history_kept, index_is_derived,
+    short_turns, state_equal, within_budget,
 };
 use crate::coverage::Situation;
 use crate::hash::ByteHash;
@@ -217,6 +217,14 @@ impl World {
         let state = &self.machines.nodes[node].threads[thread];
         let engine = state.engine.as_ref().expect("it has just taken a turn");
         let turns = state.turns;
+        if let Some(disks) = &mut self.findings.disks
+            && let Err(what) = disks.after_turn(at.0, node, engine, &out.events)
+        {
+            self.findings.report(Violation { checker: history_kept::NAME, at, what });
+        }
+        if self.findings.allows_forks {
+            return engine.check();
+        }
         if self.options.pressure.is_some() && engine.counts().evicted > 0 {
             self.counts.coverage.reach_once(Situation::KeysEvicted);
         }
@@ -364,6 +372,10 @@ impl World {
                         index.0,
                         partition.0
                     );
+                    self.report_violation(committed_immutable::NAME, what);
+                }
+                Event::TwoHistories { partition, node: other } => {
+                    let what = format!("n{} and n{} stop p{}", node + 1, other.0, partition.0);
                     self.report_violation(committed_immutable::NAME, what);
                 }
                 Event::Overruled { .. } => self.counts.coverage.reach(Situation::Overruled),

@@ -12,6 +12,7 @@ mod shards;
 mod small;
 mod starts;
 mod trace;
+mod unfair_disks;
 mod windows;
 
 /// A run allocates many short-lived buffers.

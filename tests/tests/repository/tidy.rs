@@ -33,6 +33,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "peers",
             "placement",
             "quorum",
+            "lineage",
             "rdb",
             "resp",
             "ring",

@@ -143,6 +143,11 @@ impl Partition {
         })
     }
 
+    /// The engine sends its heartbeats.
+    pub(in crate::engine) fn on_heartbeat(&mut self, context: &mut Context<'_>) -> bool {
+        self.replica.as_mut().is_some_and(|replica| replica.on_heartbeat(context))
+    }
+
     /// The node begins another life. Forwarded commands bear numbers of the one that ends. Nothing
     /// may leave before that life is durable, so the partition has nothing to finish yet.
     pub(in crate::engine) fn rise(&mut self, context: &mut Context<'_>) -> bool {

@@ -8,9 +8,9 @@ use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
 use crate::engine::peers::leaders::Announcer;
-use crate::engine::peers::neighbours;
+use crate::engine::peers::{life, neighbours};
 use crate::event::Event;
-use crate::ids::{Life, NodeId};
+use crate::ids::{Epoch, Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
 use crate::peers::Peer;
 use crate::replica::Replica;
@@ -169,7 +169,7 @@ impl Heartbeats {
         let knows_syncs = context.ring.level() >= Level::RELEASE_0_3;
         let heartbeat = Heartbeat {
             life: context.life,
-            knows: peer.life,
+            knows: peer.lives.latest(),
             lives: peers.own_lives.report(&peer.lives, context.ring.level() >= Level::RELEASE_0_7),
             stalled: peers.stalled,
             disk: (context.ring.level() >= Level::RELEASE_0_5).then_some(peers.disk),
@@ -271,7 +271,9 @@ impl Heartbeats {
         context.peers.set_asked(from, heartbeat.needs, now);
         let peer = context.peers.peer_mut(from).expect("a node is met before it is heard");
         let known = peer.life;
-        if heartbeat.life != known && heartbeat.life.number() <= known.number() {
+        let heard_lives = peer.lives;
+        let latest = heard_lives.latest();
+        if heartbeat.life != latest && heartbeat.life.number() <= latest.number() {
             // The heartbeat is from an earlier life of the node, or the node has forgotten later
             // ones. Then the next heartbeat from here tells it.
             return;
@@ -292,7 +294,9 @@ impl Heartbeats {
         }
         let lost = peer.note_published(heartbeat.life, heartbeat.published);
         let lost = planted!(lost, context.flaw, RestartClosesSubscribers => lost || restarted);
-        peer.lives.note(known, heartbeat.life, heartbeat.lives);
+        let has_ring = heartbeat.epoch > Epoch(0) || context.ring.is_fixed();
+        peer.lives.note(heartbeat.life, heartbeat.lives, has_ring);
+        let has_news_of_lives = peer.lives != heard_lives;
         peer.life = heartbeat.life;
         let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;
@@ -302,6 +306,11 @@ impl Heartbeats {
         peer.loads_index = heartbeat.loads_index;
         peer.doubted = false;
         let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
+        if has_news_of_lives {
+            // Before any vote or entry that rests on this life.
+            context.peers.has_stored_lives = false;
+            life::store(context);
+        }
         // Messages from before this process began are no loss.
         if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
             context.on_lost_messages(from);

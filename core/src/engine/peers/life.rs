@@ -3,13 +3,35 @@
 //! Another node may know a later life than this one. Then the disk here has forgotten it, and the
 //! engine begins a life above that one.
 
-use crate::engine::partitions::Partition;
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Shared};
 use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::message::Heartbeat;
 use crate::outputs::Outputs;
 use crate::peers::Missed;
+use crate::ring::Level;
+
+/// At each heartbeat: stores what is known of lives, if that has changed.
+pub(in crate::engine) fn remember(partitions: &Partitions, context: &mut Context<'_>) {
+    let is_damaged = || partitions.replicas().any(|replica| replica.base.raft().damaged());
+    if context.peers.own_lives.is_old_copy() && !is_damaged() {
+        context.peers.note_repaired();
+    }
+    store(context);
+}
+
+/// Writes what is known of lives to the log, unless that has it.
+pub(super) fn store(context: &mut Context<'_>) {
+    let may_store = context.ring.level() >= Level::RELEASE_0_8;
+    if planted!(may_store, context.flaw, LivesNotStored => false) && !context.peers.has_stored_lives
+    {
+        context.peers.has_stored_lives = true;
+        context.wal.note_lives(context.peers.encode_lives(), context.now.mono);
+    }
+}
 
 impl Engine {
     /// Compares this life with the one that a heartbeat from another node names. Returns false if
@@ -45,6 +67,11 @@ impl Engine {
         let context = &mut self.shared.context(out);
         self.partitions
             .each(context, |partition, context| partition.disk_forgot(missed, others, context));
+        // Then the real disk can still resume, if it returns in place of this one.
+        let needs_repairs = self.partitions.replicas().all(|it| it.base.raft().damaged());
+        if missed == Missed::TrustedLife && needs_repairs {
+            self.shared.peers.own_lives.distrust();
+        }
     }
 
     /// Partitions refuse writes of this life if they hold writes of a later one. Then the disk was
@@ -67,6 +94,7 @@ impl Engine {
         shared.peers.own_lives.note_end(shared.life, above);
         shared.wal.raise_life(above, salt, damaged);
         shared.life = shared.wal.life();
+        shared.peers.has_stored_lives = false;
         shared.begun = false;
         self.partitions.each(&mut shared.context(out), Partition::rise);
     }

@@ -2,6 +2,6 @@
 
 pub(super) mod heartbeats;
 pub(super) mod leaders;
-mod life;
+pub(super) mod life;
 pub(super) mod neighbours;
 pub(super) mod relay;

@@ -213,7 +213,9 @@ impl RingFollower {
                 partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
                 if replica.base.raft().leads() {
                     replica.resign(context);
-                } else if let Some(mut idle) = partition.replica.take_if(|it| it.is_idle(context)) {
+                } else if let Some(mut idle) =
+                    partition.replica.take_if(|it| it.clear_for_deletion(context))
+                {
                     self.former.keep(&mut idle, context.config.bug);
                     idle.delete(&mut partition.outbox, context);
                     context.wal.clear(id, &mut context.out.disk);

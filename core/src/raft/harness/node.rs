@@ -137,6 +137,7 @@ impl Node {
             life: self.life,
             config: &self.config,
             flaw: self.flaw,
+            keeps_lineage: false,
             peers: &self.peers,
             chance: &mut self.chance,
             journal: &mut self.disk,
@@ -261,7 +262,8 @@ fn on_durable(raft: &mut Raft, write: Write, context: &mut Context<'_, Disk>) {
             let overruled = raft.overruled();
             raft.installing = false;
             if overruled || raft.snapshot_is_news(index, term, context.config.bug) {
-                raft.installed(index, term, config, context);
+                let last = message::EntryId { term, index };
+                raft.installed(last, <_>::default(), config, context);
             }
         }
     }

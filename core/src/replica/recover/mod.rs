@@ -20,6 +20,7 @@ use crate::config::{Bug, EngineConfig, planted};
 use crate::entry::{self, Kind};
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId, Term};
+use crate::message::EntryId;
 use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
 use crate::replica::base::Base;
@@ -70,7 +71,7 @@ impl Reading {
     fn after(index: Index, term: Term, snapshot: &Snapshot, settings: &Config, bug: Bug) -> Self {
         let by_settings = planted!(MajorityBySettings, bug);
         let voters = if by_settings { settings } else { &snapshot.config };
-        let log = Log::after(index, term);
+        let log = Log::after_snapshot(EntryId { term, index }, snapshot.lineage.clone());
         let configs = Configs::new(index, voters.clone());
         Self { log, configs, stamp: snapshot.stamp, by_settings }
     }
@@ -288,6 +289,8 @@ impl Restore {
             if is_salvaged {
                 replica.base.raft.begin_salvage(loss.in_entries(snapshot, self.chunks));
             }
+        } else {
+            replica.base.raft.recall_commit(found.commit);
         }
         replica
     }

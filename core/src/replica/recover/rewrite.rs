@@ -7,6 +7,7 @@ use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::snapshot::{Chunks, Contents};
+use crate::ring::Level;
 use crate::store::Owner;
 use crate::wal::Rewrite;
 
@@ -21,6 +22,7 @@ impl Replica {
     pub(crate) fn rewrite<E>(
         &mut self,
         config: &EngineConfig,
+        level: Level,
         new: &mut Rewrite<'_, E>,
     ) -> Result<(), E> {
         if !self.is_at_rest() || self.base.is_corrupt() {
@@ -31,7 +33,8 @@ impl Replica {
         let Some(term) = raft.log.term(applied) else { return Ok(()) };
         if applied > Index(0) {
             store.abort_snapshot();
-            let mut contents = Contents { partition: *id, store, answers, settled: Some(settled) };
+            let mut contents =
+                Contents { partition: *id, store, answers, settled: Some(settled), level };
             let mut chunks = Chunks::begin(Owner::Replica, &mut contents, raft);
             new.snapshot(*id, applied, term, |out| chunks.next(contents.store, config, out))?;
         }

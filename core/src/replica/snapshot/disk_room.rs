@@ -24,6 +24,12 @@ pub(crate) fn has_room_on_disk(id: PartitionId, data: u64, context: &Context<'_>
     }
     let rooms = &context.peers.rooms;
     let Some(room) = rooms.of(context.config.node) else { return true };
+    // At a start, replicas apply their logs before the room counts those keys.
+    let is_starting =
+        context.peers.uptime(context.now.mono) < context.config.timing.election_timeout;
+    if is_starting && context.is_out_of_disk(context.config.node) {
+        return false;
+    }
     let engines = u64::from(context.config.engines);
     let free = room.free_disk();
     if planted!(SnapshotsTakeLastByte, context.flaw) {

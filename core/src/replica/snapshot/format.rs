@@ -1,8 +1,9 @@
-//! The content of a snapshot: a header (stamp, digest, configuration, answers) and the chunks of
-//! the store.
+//! The content of a snapshot: a header (stamp, digest, configuration, answers, lineage) and the
+//! chunks of the store. The lineage is empty below the level of release 0.8.
 
 use crate::bytes::{Malformed, Reader};
 use crate::config::EngineConfig;
+use crate::lineage::Lineage;
 use crate::quorum::Config;
 use crate::replica::forwarding::Answers;
 use crate::store::Store;
@@ -15,6 +16,7 @@ pub(crate) struct Snapshot {
     pub(crate) answers: Answers,
     pub(crate) config: Config,
     pub(crate) stamp: Stamp,
+    pub(crate) lineage: Lineage,
     /// The digest of the store at the time of the snapshot.
     digest: u128,
 }
@@ -23,7 +25,7 @@ impl Snapshot {
     pub(crate) fn empty(settings: &EngineConfig, config: Config) -> Self {
         let store = Store::of_engine(settings);
         let answers = Answers::default();
-        Self { store, answers, config, stamp: Stamp(0), digest: 0 }
+        Self { store, answers, config, stamp: Stamp(0), lineage: Lineage::default(), digest: 0 }
     }
 
     /// Whether the keys match their digest. Faulty memory may have changed them on the way.
@@ -40,6 +42,7 @@ impl Snapshot {
         self.digest = reader.u128()?;
         self.config = Config::take(&mut reader)?;
         self.answers = Answers::take(&mut reader)?;
-        reader.end()
+        self.lineage = Lineage::take(&mut reader)?;
+        Ok(())
     }
 }

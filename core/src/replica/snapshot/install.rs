@@ -19,7 +19,8 @@ use crate::config::{Bug, EngineConfig, planted};
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId, PartitionId, Term};
-use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
+use crate::message::{self, EntryId, InstallSnapshot, InstallSnapshotReply, Message};
+use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::replica::read::freshness::Freshness;
@@ -89,6 +90,9 @@ impl Replica {
             self.base.raft.tell_term(from, &mut context.raft());
             return Ok(());
         }
+        if chunk.number == 0 && !self.admits_header(from, chunk, context)? {
+            return Ok(());
+        }
         self.lag.hear_of_copy(chunk.term, chunk.index);
         if !self.snapshot.admits(from, chunk, &mut self.base.raft, &mut self.base.store, context) {
             return Ok(());
@@ -106,6 +110,22 @@ impl Replica {
             return Ok(());
         }
         self.snapshot.take_chunk(chunk, &mut self.base.raft, context)
+    }
+
+    /// Compares the history in the first chunk of a snapshot with the one here.
+    fn admits_header(
+        &mut self,
+        from: NodeId,
+        chunk: &InstallSnapshot<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<bool, Malformed> {
+        let mut header = Snapshot::empty(context.config, Config::default());
+        header.add(0, chunk.bytes)?;
+        let last = EntryId { term: chunk.index_term, index: chunk.index };
+        let raft = &mut self.base.raft;
+        let is_admitted = raft.admits_snapshot(from, last, header.lineage, &mut context.raft());
+        // A repair leaves the log, which an overruled replica has to lose.
+        Ok(is_admitted && !(chunk.force && raft.overruled()))
     }
 
     /// A snapshot is on disk and named in the log. Installs it if it came from a leader.
@@ -134,7 +154,7 @@ impl Replica {
         self.base.raft.installing = false;
         let Taking { mut snapshot, force, index, index_term: term, .. } = taking;
         let right = snapshot.has_right_keys();
-        let Snapshot { store, answers, config, stamp, .. } = snapshot;
+        let Snapshot { store, answers, config, stamp, lineage, .. } = snapshot;
 
         let raft = &mut self.base.raft;
         let is_of_use = if force {
@@ -152,7 +172,7 @@ impl Replica {
         if !force {
             // In an idle partition, no entry follows that would tell the later waiters.
             self.drop_waiters(index, term, context);
-            self.base.raft.installed(index, term, config, &context.raft());
+            self.base.raft.installed(EntryId { term, index }, lineage, config, &context.raft());
         }
         self.snapshot.newest = index;
         self.replace_keys(store, index, force, context.config.bug);
@@ -282,8 +302,8 @@ impl Snapshots {
             saving.chunks.abort(store);
             context.wal.abort_snapshot(partition, &mut context.out.disk);
         }
-        // A snapshot on disk of the same index may hold the wrong keys.
-        context.wal.begin_snapshot(partition, index, index_term, force);
+        // A snapshot on disk of the same index may hold the wrong keys, or another history.
+        context.wal.begin_snapshot(partition, index, index_term, force || raft.overruled());
         context.wal.note_received(partition);
         self.taking = Some(Box::new(Taking::begin(from, chunk, raft, context)));
     }

@@ -280,6 +280,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),
         "damaged_partitions": engines.iter().flat_map(|it| &it.damaged).map(|id| id.0).collect::<Value>(),
+        "histories": engines.iter().flat_map(|it| &it.histories).map(super::histories::stats).collect::<Value>(),
         "followers_behind": followers_behind(&engines),
         "catch_up": super::catch_up::Stats::of(&context.status),
         "leads": leads,

@@ -76,6 +76,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         })
         .collect();
     let stalls = lost::stalls(&status.ring(), &nodes, &partitions);
+    let way_out = super::histories::way_out(&stats)
+        .or_else(|| lost::way_out(&status.ring(), &nodes, &partitions));
     let mut state = json!({
         "at": clock::wall().0,
         "node_id": cluster::name(context.node),
@@ -83,7 +85,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         "replication_factor": status.ring().factor(),
         "bounds_us": bounds_us(),
         "eventual": eventual::overview(&status.ring(), &nodes),
-        "way_out": lost::way_out(&status.ring(), &nodes, &partitions),
+        "way_out": way_out,
         "nodes": nodes,
         "partitions": partitions,
     });
@@ -96,6 +98,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     outage.extend(state["way_out"].as_str().map(str::to_owned));
     state["outage"] = json!(outage);
     overview.problems.extend(outage);
+    overview.problems.extend(super::histories::given_up(&stats));
     overview.problems.extend(indexes::problems(&stats));
     let indexes = indexes::of_cluster(&stats);
     state["indexes"] = json!(indexes);

@@ -8,6 +8,7 @@ pub mod config_overlap;
 pub mod damage_remembered;
 pub mod durable_quorum;
 pub mod election_safety;
+pub mod history_kept;
 pub mod leader_completeness;
 pub mod learner_not_ahead;
 pub(crate) mod lease_is_alone;

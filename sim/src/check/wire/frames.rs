@@ -169,9 +169,13 @@ fn take_raft(kind: u8, reader: &mut Reader<'_>) -> Result<Body, Malformed> {
             let _previous_term = reader.u64()?;
             let commit = index(reader)?;
             let round = reader.u64()?;
-            let asks_reply = flag(reader)?;
+            let flags = reader.u8()?;
+            let asks_reply = flags & 1 == 1;
             let _heal = reader.u64()?;
             let _age = reader.u64()?;
+            if flags & 2 == 2 {
+                let _origin = reader.u64()?;
+            }
             let has_entries = !reader.is_empty();
             Body::Append(Append { previous, commit, round, asks_reply, has_entries })
         }

@@ -9,11 +9,11 @@ use crate::guards::await_log;
 
 const KEYS: usize = 100;
 
-fn connect(cluster: &Cluster, at: usize) -> redis::Connection {
+pub(super) fn connect(cluster: &Cluster, at: usize) -> redis::Connection {
     redis::Client::open(cluster.url(at)).unwrap().get_connection().unwrap()
 }
 
-fn problems(cluster: &Cluster, at: usize) -> String {
+pub(super) fn problems(cluster: &Cluster, at: usize) -> String {
     get(cluster.http_address(at), "/status").json()["problems"].to_string()
 }
 
@@ -23,7 +23,7 @@ fn await_keys(cluster: &Cluster, at: usize, wanted: usize) {
 }
 
 /// Restarts the nodes one by one, with these flags beside those of a founder.
-fn restart_with(cluster: &mut Cluster, flags: &[&str]) {
+pub(super) fn restart_with(cluster: &mut Cluster, flags: &[&str]) {
     let peers: Vec<_> = (0..3).map(|at| cluster.nodes_address(at).to_string()).collect();
     for at in 0..3 {
         let number = (at + 1).to_string();

@@ -5,6 +5,7 @@ mod folders;
 mod founding;
 mod joining;
 mod lost_disks;
+mod old_copies;
 mod only_copy;
 mod outages;
 mod pages;

@@ -56,22 +56,22 @@ pub(super) const FRAME: Format = &[Fixed(12), OneOf("message", MESSAGES)];
 
 const MESSAGES: &[Variant] = &[
     ([1, 1], 0, &[Fixed(53), Bytes, IfAny(&[OneOf("heartbeat flags", HEARTBEAT_FLAGS)])]),
-    ([2, 2], 0, &[]),                                            // AskLeads
-    ([3, 3], 0, &[Fixed(8), Bytes]),                             // Leads
-    ([4, 4], 0, &[Fixed(61), Each(&[Fixed(8), Within(ENTRY)])]), // AppendEntries
-    ([5, 5], 0, &[Fixed(45)]),                                   // AppendReply
-    ([6, 6], 0, &[Fixed(38)]),                                   // AppendRefused
-    ([7, 7], 0, &[Fixed(31)]),                                   // RequestVote
-    ([8, 8], 0, &[Fixed(15)]),                                   // RequestVoteReply
-    ([9, 9], 0, &[Fixed(38), Bytes]),                            // InstallSnapshot
-    ([10, 10], 0, &[Fixed(21)]),                                 // InstallSnapshotReply
-    ([11, 11], 0, &[Fixed(20)]),                                 // TimeoutNow
-    ([12, 12], 0, &[Fixed(12)]),                                 // Resigned
-    ([13, 13], 0, &[Fixed(29)]),                                 // Digest
+    ([2, 2], 0, &[]),                // AskLeads
+    ([3, 3], 0, &[Fixed(8), Bytes]), // Leads
+    ([4, 4], 0, &[Fixed(44), APPEND_FLAGS, Each(&[Fixed(8), Within(ENTRY)])]), // AppendEntries
+    ([5, 5], 0, &[Fixed(45)]),       // AppendReply
+    ([6, 6], 0, &[Fixed(38)]),       // AppendRefused
+    ([7, 7], 0, &[Fixed(31)]),       // RequestVote
+    ([8, 8], 0, &[Fixed(15)]),       // RequestVoteReply
+    ([9, 9], 0, &[Fixed(38), Bytes]), // InstallSnapshot
+    ([10, 10], 0, &[Fixed(21)]),     // InstallSnapshotReply
+    ([11, 11], 0, &[Fixed(20)]),     // TimeoutNow
+    ([12, 12], 0, &[Fixed(12)]),     // Resigned
+    ([13, 13], 0, &[Fixed(29)]),     // Digest
     ([14, 14], 0, &[Fixed(44), IfSet(1, &[Fixed(24)]), Fixed(3), Within(&[Command])]), // Forward
     ([15, 15], 0, &[Fixed(28), OneOf("fate", FATES), Fixed(12), Bytes]), // Answer
-    ([18, 18], 0, &[Fixed(5)]),                                  // Blank
-    ([19, 19], 0, &[]),                                          // AskUsers
+    ([18, 18], 0, &[Fixed(5)]),      // Blank
+    ([19, 19], 0, &[]),              // AskUsers
     ([20, 20], 0, &[Fixed(13), QUESTION]),
     ([22, 22], 0, &[Relayed]),
     ([23, 23], 0, &[Piece]),
@@ -99,7 +99,11 @@ const MESSAGES: &[Variant] = &[
     ([48, 48], 16, &[Fixed(33), Bytes]),  // Clients
     ([49, 49], 16, &[Fixed(20)]),         // AskRepairs
     ([50, 50], 16, &[Fixed(69)]),         // Repairs
+    ([51, 51], 17, &[Fixed(31), Bytes]),  // History
 ];
+
+const APPEND_FLAGS: Field =
+    OneOf("append flags", &[([0, 1], 0, &[Fixed(16)]), ([2, 3], 17, &[Fixed(24)])]);
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
 

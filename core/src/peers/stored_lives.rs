@@ -1,0 +1,50 @@
+//! The note in the log with all that an engine knows of lives.
+//!
+//! It is `is old copy u8`, and then for each other node `node u32 | latest u64 | is trusted u8 |
+//! before u64 | trusted before u64 | had substitutes u8 | after u64`.
+
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, Reader, put_u8, put_u32};
+use crate::ids::{Life, NodeId};
+use crate::peers::{HeardLives, Peers};
+
+impl Peers {
+    pub(crate) fn encode_lives(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        put_u8(&mut bytes, self.own_lives.is_old_copy.into());
+        let met = self.nodes.iter().map(|peer| (&peer.node, &peer.lives));
+        for (node, lives) in met.chain(&self.recalled_lives) {
+            put_u32(&mut bytes, node.0);
+            lives.put(&mut bytes);
+        }
+        bytes
+    }
+
+    /// Takes the lives that the log lists, and its note. Below the level of release 0.8 it has none.
+    pub(crate) fn recall_lives(&mut self, own: &[Life], note: &[u8]) {
+        self.own_lives.recall(own);
+        if !note.is_empty() {
+            self.take_lives(&mut Reader::new(note)).expect("the log has checked its bytes");
+        }
+    }
+
+    fn take_lives(&mut self, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+        self.own_lives.is_old_copy = reader.u8()? != 0;
+        while !reader.is_empty() {
+            let node = NodeId(reader.u32()?);
+            let lives = HeardLives::take(reader)?;
+            match self.peer_mut(node) {
+                Some(peer) => peer.lives = lives,
+                None => _ = self.recalled_lives.insert(node, lives),
+            }
+        }
+        Ok(())
+    }
+
+    /// No replica here is damaged.
+    pub(crate) fn note_repaired(&mut self) {
+        self.own_lives.is_old_copy = false;
+        self.has_stored_lives = false;
+    }
+}

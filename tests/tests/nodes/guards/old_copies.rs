@@ -1,0 +1,78 @@
+//! Nodes that start on old copies of their data directories.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::ring;
+use redis::Commands as _;
+
+use crate::guards::lost_disks::{connect, problems, restart_with};
+
+fn copy_of(cluster: &Cluster, at: usize) -> PathBuf {
+    cluster.data_dir(at).with_extension("copy")
+}
+
+fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
+}
+
+fn write(cluster: &Cluster, at: usize, key: &str) {
+    until("it is written", || connect(cluster, at).set::<_, _, ()>(key, 1).ok());
+}
+
+fn keys(cluster: &Cluster, at: usize) -> Vec<String> {
+    let mut keys: Vec<String> = until("it serves", || connect(cluster, at).keys("*").ok());
+    keys.sort();
+    keys
+}
+
+#[test]
+fn a_witness_stops_a_second_history_whose_files_are_then_set_aside() {
+    let mut cluster = Cluster::start(3, &["--patience-ms", "500"]);
+    ring::settled(&cluster, 1);
+    write(&cluster, 0, "shared");
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..2).for_each(|at| copy(&cluster.data_dir(at), &copy_of(&cluster, at)));
+    (0..3).for_each(|at| cluster.restart(at));
+    write(&cluster, 2, "real");
+    until("the third node has it", || {
+        let mut client = connect(&cluster, 2);
+        redis::cmd("READONLY").exec(&mut client).ok()?;
+        client.exists("real").ok().filter(|exists: &bool| *exists)
+    });
+    cluster.stop(2);
+
+    for at in 0..2 {
+        cluster.kill(at);
+        std::fs::remove_dir_all(cluster.data_dir(at)).unwrap();
+        copy(&copy_of(&cluster, at), &cluster.data_dir(at));
+    }
+    // The second start gives the old copies a higher term than the real disks have.
+    for _ in 0..2 {
+        cluster.running().into_iter().for_each(|at| cluster.kill(at));
+        (0..2).for_each(|at| cluster.restart(at));
+        write(&cluster, 0, "other");
+    }
+    assert_eq!(keys(&cluster, 0), ["other", "shared"]);
+
+    cluster.restart(2);
+    let said = until("status names both histories", || {
+        Some(problems(&cluster, 0)).filter(|said| said.contains("at nodes 1, 2"))
+    });
+    assert!(said.contains("two histories") && said.contains("at node 3, and"), "{said}");
+    assert!(said.contains("--accept-loss"), "{said}");
+    connect(&cluster, 0).set::<_, _, ()>("stopped", 1).unwrap_err();
+
+    restart_with(&mut cluster, &["--accept-loss"]);
+    until("all replicas are repaired", || (problems(&cluster, 0) == "[]").then_some(()));
+    assert_eq!(keys(&cluster, 0), ["real", "shared"]);
+
+    let aside = cluster.data_dir(0).join("set-aside/1");
+    let backup = cluster.data_dir(0).with_extension("resp");
+    let mut export = Command::new(binary());
+    let output = export.arg("export").arg(aside).arg("--output").arg(&backup).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let backup = String::from_utf8_lossy(&std::fs::read(backup).unwrap()).into_owned();
+    assert!(backup.contains("\r\nother\r\n") && !backup.contains("\r\nreal\r\n"), "{backup}");
+}
