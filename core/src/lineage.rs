@@ -104,7 +104,9 @@ mod tests {
     fn lineage(origins: &[(u64, u64, u64)]) -> Lineage {
         let mut bytes = Vec::new();
         for &(index, term, stamp) in origins {
-            [index, term, stamp].into_iter().for_each(|number| put_u64(&mut bytes, number));
+            for number in [index, term, stamp] {
+                put_u64(&mut bytes, number);
+            }
         }
         Lineage::take(&mut Reader::new(&bytes)).expect("they are in order")
     }

@@ -124,7 +124,9 @@ impl Story {
     /// Stops some nodes, does anything to their disks, and starts most of them again.
     fn change_disks(&mut self) {
         let nodes = self.some_nodes();
-        nodes.iter().for_each(|node| self.stop(*node));
+        for &node in &nodes {
+            self.stop(node);
+        }
         // The same accident often happens to several nodes.
         let common = self.chance.up_to(11);
         for &node in &nodes {
@@ -169,7 +171,9 @@ impl Story {
         let Node { disk, copy, run, .. } = &mut self.nodes[node];
         *run = Some(self.runs);
         disk.runs.insert(self.runs);
-        copy.iter_mut().for_each(|copy| copy.is_unaware = true);
+        if let Some(copy) = copy {
+            copy.is_unaware = true;
+        }
         self.look_for_forks();
         line!(self, "{verb} n{}", node + 1);
     }
@@ -228,7 +232,9 @@ impl Story {
         if (1..self.nodes.len()).contains(&apart.len()) {
             let names: Vec<_> = apart.iter().map(|node| format!("n{}", node + 1)).collect();
             line!(self, "partition {} | rest", names.join(" "));
-            apart.into_iter().for_each(|node| self.nodes[node].side = true);
+            for node in apart {
+                self.nodes[node].side = true;
+            }
         }
     }
 

@@ -198,7 +198,9 @@ impl Raft {
         nodes.sort_unstable();
         nodes.dedup();
         nodes.retain(|node| context.peers.alive(*node));
-        nodes.into_iter().for_each(|node| self.send_history(node, true, context));
+        for node in nodes {
+            self.send_history(node, true, context);
+        }
     }
 
     /// Asks a node that is heard for the first time, if a loss is accepted. Otherwise an ordinary

@@ -128,8 +128,12 @@ impl Conversation for Client<'_> {
             }
             Action::Label => self.prelude.add(&bytes[..used], false),
             Action::Quit => return Replied::Last,
-            Action::Wait | Action::Refuse | Action::DemandLogin | Action::Info => (),
-            Action::ReferToProbes(_) | Action::Pong => (),
+            Action::Wait
+            | Action::Refuse
+            | Action::DemandLogin
+            | Action::Info
+            | Action::ReferToProbes(_)
+            | Action::Pong => (),
         }
         Replied::Answered(used)
     }

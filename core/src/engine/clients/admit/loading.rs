@@ -165,7 +165,9 @@ fn tell_nodes(loads: bool, context: &mut Context<'_>) {
     let loads = loads && are_loads_reported(context);
     if core::mem::replace(&mut context.peers.loads_index, loads) != loads {
         let nodes: Vec<NodeId> = context.peers.peers().iter().map(|peer| peer.node).collect();
-        nodes.into_iter().for_each(|node| context.peers.heartbeat_now(node));
+        for node in nodes {
+            context.peers.heartbeat_now(node);
+        }
     }
 }
 

@@ -43,7 +43,7 @@ enum Fate {
     /// Nothing was applied, because of this error.
     Refused(String),
     /// Nothing was applied, because the target has this checkpoint.
-    Fenced(Option<Checkpoint>),
+    Fenced(Option<Box<Checkpoint>>),
 }
 
 impl Target {
@@ -172,7 +172,7 @@ impl Target {
         match self.transact(&[], next)? {
             Fate::Applied(_) => Ok(()),
             Fate::Refused(why) => Err(cannot_apply(&["SET", KEY], &why)),
-            Fate::Fenced(found) => Err(fenced(found.as_ref())),
+            Fate::Fenced(found) => Err(fenced(found.as_deref())),
         }
     }
 
@@ -200,7 +200,7 @@ impl Target {
         match (self.transact(writes, next)?, writes) {
             (Fate::Applied(errors), _) if errors.is_empty() => Ok(()),
             (Fate::Applied(errors), _) => self.note_errors(writes, errors),
-            (Fate::Fenced(found), _) => Err(fenced(found.as_ref())),
+            (Fate::Fenced(found), _) => Err(fenced(found.as_deref())),
             (Fate::Refused(why), []) => Err(cannot_apply(&["SET", KEY], &why)),
             (Fate::Refused(why), [only]) => Err(cannot_apply(&only.words, &why)),
             (Fate::Refused(_), _) => {
@@ -288,7 +288,7 @@ impl Target {
                 if stamp == Some(next.stamp) {
                     return Ok(Fate::Applied(Vec::new()));
                 } else if stamp != base {
-                    return Ok(Fate::Fenced(found));
+                    return Ok(Fate::Fenced(found.map(Box::new)));
                 } else if let Some(fate) = exec(connection, writes, &json)? {
                     return Ok(fate);
                 }
