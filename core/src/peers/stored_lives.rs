@@ -21,7 +21,7 @@ impl Peers {
         bytes
     }
 
-    /// Takes the lives that the log lists, and its note. Below the level of release 0.8 it has none.
+    /// Takes the lives that the log lists, and its note. Below feature level 17 it has none.
     pub(crate) fn recall_lives(&mut self, own: &[Life], note: &[u8]) {
         self.own_lives.recall(own);
         if !note.is_empty() {

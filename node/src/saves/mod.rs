@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::command::connection::Saves;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::backup::{Format, Moment, Writer};
 use crate::clock;
@@ -28,6 +28,7 @@ use shelf::{Shelf, Stored};
 /// Tries of one attempt while the cluster answers `TRYAGAIN`, and the pause between them.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(1);
+const LOOK_FOR_ID_EVERY: Duration = Duration::from_millis(10);
 /// After the start or a failure, the schedule waits this long, unless its interval is shorter.
 const RETRY_AFTER: Duration = Duration::from_mins(1);
 /// A volume with the data of the node keeps this many times the bytes of its keys free, for
@@ -137,6 +138,7 @@ impl Saver {
     async fn attempt(&mut self) {
         self.saves.begun += 1;
         self.report();
+        self.await_ring_id().await;
         let begun = clock::wall();
         let mut tries = 1;
         let outcome = loop {
@@ -174,6 +176,22 @@ impl Saver {
             Err(error) => self.fail(&error),
         }
         self.report();
+    }
+
+    /// A new node serves a moment before it knows the id of its ring. A backup without that id in
+    /// its name would never be listed or removed.
+    async fn await_ring_id(&self) {
+        let lacks_id = || {
+            let ring = self.status.ring();
+            ring.id() == 0 && !ring.is_fixed()
+        };
+        let known = async {
+            while lacks_id() {
+                sleep(LOOK_FOR_ID_EVERY).await;
+            }
+        };
+        // Without a ring, the attempt itself names what is missing.
+        _ = timeout(PAUSE * TRIES, known).await;
     }
 
     fn fail(&mut self, error: &io::Error) {

@@ -24,6 +24,9 @@ pub const RECOVERED_STAYS: &str = "RecoveredStays";
 /// running node that may stand in takes eventual writes.
 pub const AVAILABLE: &str = "AlwaysWritable";
 
+/// Name of a check that `world` makes itself: a reply promises no more than its replicas have.
+pub const ACK_IS_TRUE: &str = "AckIsTrue";
+
 /// A planted bug and how to find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planted {

@@ -15,11 +15,11 @@ use driftless_core::Keyspace;
 use driftless_core::ids::Key;
 use driftless_core::ring::Ack;
 
+use crate::check::planted::ACK_IS_TRUE;
 use crate::queue::{MS, SECOND, Time};
 use crate::world::World;
 use crate::world::process::Stop;
 
-const NAME: &str = "AckIsTrue";
 /// Well below the second for which a write waits.
 const STALL: Time = 300 * MS;
 
@@ -81,7 +81,7 @@ impl World {
             let disks = disks.count();
             if disks < promised {
                 let what = format!("WAITAOF replies {reply}, but {disks} disks have synced {key}");
-                self.report_violation(NAME, what);
+                self.report_violation(ACK_IS_TRUE, what);
             }
         }
     }
@@ -96,7 +96,7 @@ impl World {
         for _ in 0..4 {
             for reply in self.ask_at_once(&clients, &["APPEND", &probe.tag, "x"]) {
                 if reply.parse().is_ok_and(|length: u64| !lengths.insert(length)) && !may_evict {
-                    self.report_violation(NAME, format!("two APPENDs have replied {reply}"));
+                    self.report_violation(ACK_IS_TRUE, format!("two APPENDs have replied {reply}"));
                 }
             }
         }
@@ -115,7 +115,7 @@ impl World {
         self.run_until(self.now() + STALL);
         if self.take_answer(probe.client).is_some_and(|reply| reply == "OK") {
             let what = format!("a write is acknowledged without node {}, which stalls", node + 1);
-            self.report_violation(NAME, what);
+            self.report_violation(ACK_IS_TRUE, what);
         }
         self.resume(node);
         self.run_while(self.now() + 10 * SECOND, |world| !world.waits(probe.client));
@@ -143,7 +143,7 @@ impl World {
             let is_dead = !self.machines.nodes[node].up;
             if is_dead && reply.parse().is_ok_and(|count: usize| count >= running.len()) {
                 let what = format!("WAIT replies {reply}, although node {} is dead", node + 1);
-                self.report_violation(NAME, what);
+                self.report_violation(ACK_IS_TRUE, what);
             }
         }
         clients!(self).disconnect_client(idle);

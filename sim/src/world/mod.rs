@@ -38,6 +38,7 @@ mod faults;
 mod final_checks;
 mod full_disk;
 mod health;
+mod histories;
 mod phases;
 mod player;
 mod process;

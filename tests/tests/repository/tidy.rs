@@ -169,6 +169,8 @@ const SIM: ImportRule = ImportRule {
         "swarm",
         "swarm_command",
         "testing",
+        "unfair",
+        "unfair_command",
         "view",
     ],
 };

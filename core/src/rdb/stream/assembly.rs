@@ -22,7 +22,7 @@ use crate::rdb::{
 pub struct StreamAssembly {
     entries: StreamWriter<'static>,
     state: StreamState,
-    groups: BTreeMap<Vec<u8>, Group>,
+    groups: BTreeMap<Vec<u8>, GroupDraft>,
     nodes: Run,
     /// Bytes of the bulk so far.
     len: u64,
@@ -32,7 +32,7 @@ pub struct StreamAssembly {
 pub type Section = (Vec<u8>, Range<u64>);
 
 #[derive(Debug, Default)]
-struct Group {
+struct GroupDraft {
     last_id: StreamId,
     entries_read: Option<u64>,
     pending: Run,
@@ -59,7 +59,7 @@ impl StreamAssembly {
             }
             StreamPart::Group(ConsumerGroup { name, last_id, entries_read }) => {
                 self.groups
-                    .insert(name.to_vec(), Group { last_id, entries_read, ..<_>::default() });
+                    .insert(name.to_vec(), GroupDraft { last_id, entries_read, ..<_>::default() });
                 return Ok(());
             }
             StreamPart::Consumer(group, Consumer { name, seen_at, active_at }) => {
@@ -117,7 +117,9 @@ impl StreamAssembly {
         end_section(out, Run { count: self.entries.close_nodes(), ..self.nodes });
         self.entries.put_entries(self.state, form, out);
         put_length(out, self.groups.len() as u64);
-        for (name, Group { last_id, entries_read, pending, consumers, released }) in self.groups {
+        for (name, GroupDraft { last_id, entries_read, pending, consumers, released }) in
+            self.groups
+        {
             put_group_head(out, &ConsumerGroup { name: &name, last_id, entries_read });
             end_section(out, pending);
             put_length(out, consumers.len() as u64);

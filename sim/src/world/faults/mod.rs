@@ -10,7 +10,6 @@ pub(super) mod late_volumes;
 pub(super) mod long_split;
 pub(super) mod lost_majority;
 pub(super) mod restored_disk;
-mod unfair_disks;
 
 use crate::machines::{Context, Machines};
 use crate::nemesis::action::Action;

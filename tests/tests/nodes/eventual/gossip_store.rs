@@ -31,7 +31,19 @@ fn a_store_that_is_started_interactively_survives_any_one_node() {
 
 #[test]
 fn interactive_founders_that_began_apart_form_one_cluster() {
+    begin_apart(Store::new(Setup::Interactive));
+}
+
+#[test]
+fn hasty_founders_that_began_apart_agree_on_one_secret() {
     let mut store = Store::new(Setup::Interactive);
+    store.founding = Some("auto");
+    let store = begin_apart(store);
+    assert!((0..3).any(|at| store.log(at).contains("starts again")));
+}
+
+/// Runs each node alone, then all together.
+fn begin_apart(mut store: Store) -> Store {
     for at in 0..3 {
         store.spawn(at);
         until("the node runs alone", || store.get(at, "/health/live"));
@@ -39,9 +51,9 @@ fn interactive_founders_that_began_apart_form_one_cluster() {
     }
     (0..3).for_each(|at| store.spawn(at));
     store.await_healthy();
-    assert!((0..3).any(|at| store.log(at).contains("starts again")));
     store.write(1, 0..20);
     store.await_equal_digests();
+    store
 }
 
 fn survive_any_one_node(mut store: Store, keys: u32) {
@@ -73,6 +85,8 @@ enum Setup {
 /// The three nodes. Dropping it stops them.
 struct Store {
     setup: Setup,
+    /// The value of `--founding`, unless it is the default.
+    founding: Option<&'static str>,
     directory: PathBuf,
     nodes: [Node; 3],
 }
@@ -94,7 +108,7 @@ impl Store {
             let [redis, gossip, grpc, http] = std::array::from_fn(|_| free_port());
             Node { process: None, redis, gossip, grpc, http }
         });
-        Self { setup, directory, nodes }
+        Self { setup, founding: None, directory, nodes }
     }
 
     fn start(setup: Setup) -> Self {
@@ -120,6 +134,7 @@ impl Store {
         command
             .arg("serve")
             .env_clear()
+            .envs(self.founding.map(|mode| ("DRIFTLESS_FOUNDING", mode)))
             .env("GRPC_PORT", node.grpc.to_string())
             .env("GOSSIP_PORT", node.gossip.to_string())
             .env("PEERS", peers.join(","))

@@ -11,13 +11,18 @@ use crate::eventual::{answer, await_equal_digests, await_healthy, open, start, u
 
 #[test]
 fn a_founder_is_not_healthy_before_the_others_were_up() {
-    let mut cluster = start(2, &[]);
+    lone_founder_says(&[], "waits for an answer from");
+    lone_founder_says(&["--founding", "auto"], "node 1 serves no eventual keys");
+}
+
+fn lone_founder_says(arguments: &[&str], reason: &str) {
+    let mut cluster = start(2, arguments);
     (0..2).for_each(|at| cluster.kill(at));
     cluster.wipe(0);
     cluster.restart(0);
     assert_eq!(get(cluster.http_address(0), "/health").status, 503);
     let (said, is_well) = status(&cluster, 0);
-    assert!(!is_well && said.contains("node 1 serves no eventual keys"), "{said}");
+    assert!(!is_well && said.contains(reason), "{said}");
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn no_subcommand_shows_a_secret_to_other_users() {
         format!("cli -u redis://:fish@127.0.0.1:{port} ping"),
         format!("redis-cli -p {port} --pass fish ping"),
         format!("redis-cli -p {port} config set requirepass fish"),
-        format!("compare -p {port} --source 127.0.0.1:{port} --source-password fish"),
+        format!("compare -p {port} 127.0.0.1:{port} --source-password fish"),
     ] {
         let mut command = Command::new(binary());
         let process = Running::start(command.args(line.split(' ')).stderr(Stdio::null()));

@@ -72,7 +72,8 @@ fn a_witness_stops_a_second_history_whose_files_are_then_set_aside() {
     let backup = cluster.data_dir(0).with_extension("resp");
     let mut export = Command::new(binary());
     let output = export.arg("export").arg(aside).arg("--output").arg(&backup).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    // One disk cannot prove that it has all writes of its history.
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
     let backup = String::from_utf8_lossy(&std::fs::read(backup).unwrap()).into_owned();
     assert!(backup.contains("\r\nother\r\n") && !backup.contains("\r\nreal\r\n"), "{backup}");
 }

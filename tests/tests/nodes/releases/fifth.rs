@@ -53,16 +53,26 @@ fn the_backups_load() {
 }
 
 #[test]
-fn both_stored_passwords_count_whatever_the_settings_say() {
+fn both_stored_passwords_count_until_the_flag_names_another() {
     let unpacked = Unpacked::new("0.5.0/password", &["one"]);
     let mut cluster = Cluster::start_on(Some(&unpacked.0), 1, &["--password=first"]);
     check_passwords(&cluster);
 
     until("the upgrade is finished", || ring::command(&cluster, &["upgrade", "-a", "second"]).ok());
     cluster.kill(0);
-    cluster.set_arguments(0, &["--password=third"]);
+    cluster.set_arguments(0, &["--password=second"]);
     cluster.restart(0);
     check_passwords(&cluster);
+
+    cluster.kill(0);
+    cluster.set_arguments(0, &["--password=third"]);
+    cluster.restart(0);
+    let keys = keys_at(&format!("redis://:third@{}/", cluster.address(0)));
+    assert_eq!(keys, KEYS.replace("0 after-snapshot: string \"1\"\n", ""));
+    for password in ["first", "second"] {
+        let login = cmd("AUTH").arg(password).exec(&mut connect(&cluster.url(0)).unwrap());
+        assert_eq!(login.unwrap_err().code(), Some("WRONGPASS"));
+    }
 }
 
 fn check_passwords(cluster: &Cluster) {
