@@ -79,7 +79,8 @@ impl fmt::Display for Wait {
             ),
             Self::WrongSecret(at) => write!(
                 out,
-                "waits, because the node at {at} has another cluster-secret or password: use the same"
+                "waits, because the node at {at} has another cluster-secret or password: \
+                 use the same secret, or else the current password of the user default"
             ),
             Self::NoOrder => write!(
                 out,

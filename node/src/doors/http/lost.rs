@@ -32,7 +32,7 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
         _ => format!("{with_keys} partitions have lost most of their copies"),
     };
     if !lost.is_empty() {
-        return Some(format!("{loss}: {INTACT} {WAY_OUT}"));
+        return Some(format!("{loss}: {INTACT} {WAY_OUT}{}", awaited_nodes(ring, nodes)));
     }
     let is_out = |id| move |node| is_down(nodes, node) || is_damaged(node, id);
     let waits = |(id, row): (_, Row<'_>)| {
@@ -58,6 +58,20 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
              their numbers{next}"
         )
     })
+}
+
+/// The sentence that names the nodes without which no loss is accepted, if some are down. Even one
+/// that had no replica may know a later ring.
+fn awaited_nodes(ring: &Ring, nodes: &[Value]) -> String {
+    let down: Vec<_> = ring.nodes().filter(|node| is_down(nodes, *node)).collect();
+    if down.is_empty() {
+        return String::new();
+    }
+    format!(
+        ". The flag waits for every node: start {} too, with --node-num and an empty directory \
+         where the disk is gone",
+        named(&down)
+    )
 }
 
 /// The founding, resharding or transaction that cannot end, and what it needs.

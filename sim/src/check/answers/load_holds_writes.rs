@@ -67,9 +67,11 @@ impl Loads {
         }
         let catalog = store.digest_of(Keyspace::SCRIPTS);
         let building: BTreeSet<_> = names(IndexState::Building).map(<[u8]>::to_vec).collect();
+        // Before it has a leader, a replica applies entries of its old term.
+        let has_caught_up = view.has_caught_up() && view.leader.is_some();
         if names(IndexState::OutOfMemory).next().is_some() {
             load.old = Some((BTreeSet::new(), catalog));
-        } else if view.has_caught_up() && load.old.is_none() {
+        } else if has_caught_up && load.old.is_none() {
             let was_complete = |name: &&Vec<u8>| {
                 self.complete.get(&(id, (*name).clone())).is_some_and(|at| *at < started)
             };

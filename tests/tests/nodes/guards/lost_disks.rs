@@ -38,6 +38,20 @@ pub(super) fn restart_with(cluster: &mut Cluster, flags: &[&str]) {
 }
 
 #[test]
+fn status_names_a_node_without_replicas_that_an_accepted_loss_waits_for() {
+    let mut cluster = Cluster::start(3, &["--patience-ms", "500"]);
+    ring::settled(&cluster, 1);
+    let spare = cluster.join(&[]);
+    ring::settled(&cluster, 2);
+    cluster.kill(spare);
+    (0..2).for_each(|at| cluster.kill(at));
+    (0..2).for_each(|at| cluster.wipe(at));
+    restart_with(&mut cluster, &["--accept-loss"]);
+    let wanted = "waits for every node: start node 4 too";
+    until(wanted, || problems(&cluster, 2).contains(wanted).then_some(()));
+}
+
+#[test]
 fn status_names_the_way_out_and_the_last_copy_goes_on() {
     let mut cluster = Cluster::start(3, &["--patience-ms", "500", "--partitions", "16"]);
     ring::settled(&cluster, 1);

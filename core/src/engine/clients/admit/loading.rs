@@ -45,6 +45,11 @@ impl IndexLoads {
         self.since.as_mut().map_or(Ok(()), |since| judge(since, command, partitions, context))
     }
 
+    /// Whether writes wait for a load.
+    pub(in crate::engine) fn holds_writes(&self) -> bool {
+        self.since.is_some()
+    }
+
     /// Comes before the heartbeats of a turn. So a new leader reports its load ahead of its first
     /// entry.
     #[inline]

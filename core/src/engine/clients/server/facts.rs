@@ -34,7 +34,8 @@ impl Clients {
             subscriptions: ChannelKind::ALL
                 .map(|kind| context.sessions.channels.names(kind, context.partitioning)),
             measured: self.measured_since_reset(),
-            loading: self.users.refuse_all(context.now.mono),
+            loading: self.users.refuse_all(context.now.mono)
+                || self.checks.index_loads.holds_writes(),
             connections: self.connections,
             commands: context.counts.commands,
             calls: &self.calls,
