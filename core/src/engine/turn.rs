@@ -540,6 +540,8 @@ impl Turn<'_> {
     pub fn client_gone(&mut self, client: ClientId) {
         let Engine { shared, partitions, clients, .. } = &mut *self.engine;
         clients.close(client, partitions, &mut shared.context(self.out));
+        // The next connection may get this number in the same turn.
+        self.out.closes.retain(|closed| *closed != client);
     }
 
     /// Replaces the addresses at which clients find the nodes. The driver gives all that it knows.
