@@ -105,7 +105,7 @@ impl Links {
     /// question has no effect on either node.
     pub async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
         let theirs = self.ask(address).await?;
-        // Gossip would make a member of whoever listens there.
+        // Gossip would admit any process that listens at this address.
         let is_admitted = self.shares_identity(&theirs) || !self.screen().may_be_closed();
         let fits = is_admitted && !self.is_stranger(&theirs) && theirs.shared == self.shared;
         fits.then_some(theirs.address)

@@ -110,7 +110,7 @@ impl Links {
     }
 
     async fn identify_sender(self: Arc<Self>, from: SocketAddr) {
-        // A handshake would give the hash secret to whoever has sent the datagram.
+        // A handshake would reveal the hash secret to an unknown sender.
         let is_known = self.addresses.borrow().values().any(|address| *address == from);
         let may_probe = is_known || !self.screen().may_be_closed();
         let is_member =

@@ -265,7 +265,7 @@ pub(super) struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    /// Accepts certificates that both `client` and `node` accept, and `own` whoever has signed it.
+    /// Accepts certificates that both `client` and `node` accept. Accepts `own` from any issuer.
     pub(super) fn new(
         client: Arc<dyn ClientCertVerifier>,
         node: NodeVerifier,

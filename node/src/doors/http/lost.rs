@@ -60,8 +60,8 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
     })
 }
 
-/// The sentence that names the nodes without which no loss is accepted, if some are down. Even one
-/// that had no replica may know a later ring.
+/// Names the stopped nodes that `--accept-loss` waits for. Even a node without replicas counts,
+/// because it may know a later ring.
 fn awaited_nodes(ring: &Ring, nodes: &[Value]) -> String {
     let down: Vec<_> = ring.nodes().filter(|node| is_down(nodes, *node)).collect();
     if down.is_empty() {
