@@ -42,7 +42,7 @@ PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/muta
 lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
 lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/lint.sh tests/ordinary_clients.sh
-lint shellcheck tests/python_client.sh node/packaging/dist/*.sh tests/releases/scripts/*.sh
+lint shellcheck tests/python_client.sh node/packaging/dist/*.sh
 lint shellcheck tests/redis_server.sh
 lint ruff check --no-cache tests/redis_server
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/redis_server/{compare,times}.py

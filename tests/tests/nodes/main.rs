@@ -18,7 +18,6 @@ mod client;
 mod clients;
 mod cluster_mode;
 mod colocation;
-mod compat;
 mod connections;
 mod crashes;
 mod demo;

@@ -468,6 +468,10 @@ fn old_words_are_gone() {
         if path.ends_with("repository/tidy.rs") || path.contains("/compat") {
             continue;
         }
+        // Released names keep their words.
+        if path.ends_with("releases/interfaces.rs") {
+            continue;
+        }
         for (at, line) in source.text.lines().enumerate() {
             for word in words(line) {
                 let word = word.to_ascii_lowercase();

@@ -1,9 +1,11 @@
 //! Data that a release has stored opens whole: every key, deadline and user. The samples are in
 //! `tests/releases/`.
 
+mod client;
 mod contents;
 mod fifth;
 mod fourth;
+mod interfaces;
 mod second;
 mod seventh;
 mod sixth;

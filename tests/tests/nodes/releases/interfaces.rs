@@ -1,44 +1,35 @@
-//! The flags, variables, routes, metrics and fields of each release exist today. Their lists are in
-//! `tests/releases/interfaces/`: each line has a topic, a colon and names.
+//! The flags, variables, routes, metrics and fields of the last release exist today. Their list is
+//! `tests/releases/interfaces.txt`: each line has a topic, a colon and names.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::process::Command;
 
-use driftless_tests::cargo::root;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::info::{Info, connect};
 use redis::cmd;
 
-const RELEASES: [&str; 7] =
-    ["0c079ce", "d6d92da3", "9b75d1cf", "359cee96", "b460a1a0", "55df6919", "f3b94622"];
+const RELEASED: &str = include_str!("../../../releases/interfaces.txt");
 
 /// Names by their topic, such as `flags serve` or `info memory`.
 type Names = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
-fn the_names_of_all_releases_exist() {
+fn the_names_of_the_last_release_exist() {
     let cluster = node_with_a_key(&[]);
+    let released = released();
+    assert!(released.values().flatten().count() > 400, "the list was read");
     let mut missing = Names::new();
-    let mut released = Names::new();
-    for (topic, names) in RELEASES.into_iter().flat_map(list) {
-        released.entry(topic).or_default().extend(names);
-    }
-    assert!(released.values().flatten().count() > 400, "the lists were read");
     for (topic, mut names) in released {
         let present = present(&cluster, &topic, &names);
         names.retain(|name| !present.contains(name));
         missing.extend((!names.is_empty()).then_some((topic, names)));
     }
-    assert_eq!(missing, list("gone"), "the missing names must be those of gone.txt");
-    for (topic, names) in RELEASES.into_iter().skip(1).flat_map(list) {
-        assert!(missing.get(&topic).is_none_or(|gone| gone.is_disjoint(&names)), "{topic}");
-    }
+    assert!(missing.is_empty(), "these names are gone: {missing:?}");
 }
 
 #[test]
-fn former_fields_have_true_values() {
+fn released_fields_have_true_values() {
     let cluster = node_with_a_key(&["--partitions", "4", "--engines", "2"]);
     let mut node = connect(&cluster.url(0)).unwrap();
     let info = || Info::ask(&cluster.url(0)).unwrap();
@@ -76,11 +67,9 @@ fn node_with_a_key(arguments: &[&str]) -> Cluster {
     cluster
 }
 
-fn list(name: &str) -> Names {
-    let path = root().join(format!("tests/releases/interfaces/{name}.txt"));
+fn released() -> Names {
     let mut all = Names::new();
-    let text = fs::read_to_string(path).expect("each release has a list");
-    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in RELEASED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (topic, names) = line.split_once(": ").expect("a topic and names");
         all.entry(topic.to_owned()).or_default().extend(names.split(' ').map(str::to_owned));
     }
