@@ -1,24 +1,35 @@
 //! The configuration of an engine: identity, limits, timeouts and planted bugs.
 
 mod bug;
+mod clients;
 mod flaw;
 mod size;
+mod synced_end;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::budget::Budget;
 use crate::ids::{ClusterId, EngineId, NodeId};
+use crate::placement::KeyspaceSet;
 use crate::time::Span;
 
 pub use bug::Bug;
 pub(crate) use bug::{names, planted};
+pub use clients::{ClientSettings, PubSubScope};
 pub use flaw::Flaw;
 pub(crate) use size::Size;
+pub use synced_end::SyncedEnd;
 
 /// The version of Driftless.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The configuration of an engine. [`ExtraConfig`](crate::extra::ExtraConfig) extends it.
+/// The name of an entry of [`Server::settings`] by which a driver says that it runs in the place of
+/// `redis-server`. CONFIG SET then passes `appendonly`, `protected-mode`, `save` and
+/// `stop-writes-on-bgsave-error` on to it.
+pub const STANDALONE: &str = "driftless-standalone";
+
+/// The configuration of an engine.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct EngineConfig {
@@ -47,9 +58,41 @@ pub struct EngineConfig {
     /// of. Otherwise the engine does not start. The engine also takes part in unclean elections, by
     /// which a partition without an intact majority goes on with its best copy.
     pub accept_loss: bool,
+    /// The shares of the recovery and the engine: see [`Budget::of_engine`]. By default, only the
+    /// limits of the configuration hold.
+    pub budget: Budget,
+    /// Whether a sync of the log, a sync of a snapshot and a report may be in flight at once. The
+    /// driver may finish them in any order, and a report then waits only for earlier writes of
+    /// segments. By default, there is one at a time.
+    pub syncs_overlap: bool,
+    /// The bytes of a channel and its message from which subscribers get them as one
+    /// [`SharedPart`](crate::SharedPart) of their replies. The driver must then report
+    /// [`Turn::shared_sent`](crate::Turn::shared_sent). `None`: each subscriber gets a copy.
+    pub shares_from: Option<usize>,
+    /// The settings that the engine begins with. `None`: it reads them from their texts in
+    /// [`Server::settings`].
+    pub clients: Option<ClientSettings>,
+    /// While commits are quick, leaders shorten their leases down to this length. Writes then
+    /// wait less after a crash. `None`: each lease lasts for [`Timing::lease`].
+    pub shortest_lease: Option<Span>,
+    /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that
+    /// ends before it is damaged. `None`: a lost end passes for a torn tail.
+    pub synced_end: Option<SyncedEnd>,
+    /// Whether the driver answers each [`DiskRead`](crate::DiskRead). Leaders then feed lagging
+    /// followers from their files. By default, they use only their memory.
+    pub reads_files: bool,
+    /// Whether the recovery goes on with all readable data, as it does with
+    /// [`Self::accept_loss`]. This allows no unclean election.
+    pub salvages: bool,
+    /// The consensus keyspaces whose replicas here keep their names in order, for KEYRANGE. Nodes
+    /// may differ.
+    pub ordered_keyspaces: KeyspaceSet,
     /// The active planted bug. Has no effect without the feature `planted`.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub bug: Bug,
+    /// The active planted bug. Has no effect without the feature `planted`.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub flaw: Flaw,
 }
 
 /// Information about the server for clients, and the rules for their connections.
@@ -88,8 +131,24 @@ impl EngineConfig {
             fsync: Fsync::default(),
             server: Server::default(),
             accept_loss: false,
+            budget: Budget::default(),
+            syncs_overlap: false,
+            shares_from: None,
+            clients: None,
+            shortest_lease: None,
+            synced_end: None,
+            reads_files: false,
+            salvages: false,
+            ordered_keyspaces: KeyspaceSet::default(),
             bug: Bug::None,
+            flaw: Flaw::None,
         }
+    }
+
+    /// The length down to which leaders shorten their leases.
+    pub(crate) fn lease_floor(&self) -> Span {
+        let longest = self.timing.lease;
+        self.shortest_lease.map_or(longest, |it| it.max(Span(1)).min(longest))
     }
 
     /// How long a backup may hold the writes of a partition back. A healthy cluster needs a commit

@@ -1,16 +1,19 @@
 //! Events as data, for logs, metrics, traces and checkers. The protocol works the same if no one
 //! reads them.
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::string::String;
 use core::net::SocketAddr;
 
-use crate::ids::{Actor, ClientId, Epoch, Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Actor, ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
+use crate::ring::Level;
 use crate::room::Resource;
 use crate::time::WallTime;
 
-/// An event that a reader of the trace wants to know. [`ExtraEvent`](crate::extra::ExtraEvent) has
-/// further ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// An event that a reader of the trace wants to know.
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum Event {
     /// This replica campaigns in a term.
@@ -52,6 +55,8 @@ pub enum Event {
     Repaired { partition: PartitionId, index: Index },
     /// This engine follows a newer ring.
     RingChanged { epoch: Epoch },
+    /// This engine has begun to ask for a higher feature level.
+    Rise(Box<Rise>),
     /// The ring has given this node a replica, which is still empty.
     ReplicaCreated { partition: PartitionId },
     /// The partition has moved to other nodes, and its replica here is gone.
@@ -64,6 +69,13 @@ pub enum Event {
     SnapshotInstalled { partition: PartitionId, index: Index },
     /// The leader sends a snapshot to a replica that is too far behind.
     SnapshotSending { partition: PartitionId, to: NodeId, index: Index },
+    /// A leader begins to send a follower the entries that only its files have: about `bytes`.
+    LogSending { partition: PartitionId, to: NodeId, bytes: u64 },
+    /// A leader has removed files that a follower was reading, because its disk had no room for
+    /// them. The follower gets a new copy, which succeeds with `bytes` more of disk.
+    FeedLacksDisk { partition: PartitionId, to: NodeId, bytes: u64 },
+    /// A leader cannot read a record or chunk for a follower, which gets a new snapshot instead.
+    ReadFailed { file: FileId, offset: u64 },
     /// The keys of a replica differ from those of its leader at the same index, so it gets the
     /// leader's.
     Diverged { partition: PartitionId, node: NodeId, index: Index },
@@ -126,6 +138,12 @@ pub enum Event {
     ElementLost { partition: PartitionId },
     /// A client has tried to log in with a wrong name or password.
     LoginFailed { client: ClientId },
+    /// A client is closed to free memory. It held `bytes`, including those that it shared.
+    ClientEvicted { client: ClientId, address: String, bytes: u64 },
+    /// A client has sent FLUSHALL or FLUSHDB.
+    Flush(Box<Flush>),
+    /// The settings have a password, but the user `default` does not follow it.
+    PasswordOverridden,
     /// This engine has loaded new users, as of an index in the log of the first partition.
     UsersChanged { as_of: Index },
     /// The membership view changed.
@@ -136,6 +154,40 @@ pub enum Event {
     DatagramMalformed { from: SocketAddr },
     /// Another live process has this node's id and a higher incarnation, so this one stays silent.
     DuplicateNode { node: NodeId },
+}
+
+/// A FLUSHALL or FLUSHDB that an engine has sent to the partitions. It may still fail there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Flush {
+    /// The name of the command, in lower case.
+    pub command: &'static str,
+    /// The selected keyspace.
+    pub keyspace: Keyspace,
+    /// When it was sent.
+    pub at: WallTime,
+    /// The user of the client.
+    pub user: String,
+    /// The address of the client.
+    pub address: String,
+}
+
+/// An engine's request to raise the feature level of its cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rise {
+    pub(crate) level: Level,
+    pub(crate) cause: Cow<'static, str>,
+}
+
+impl Rise {
+    /// The level that the engine asks for.
+    pub fn level(&self) -> Level {
+        self.level
+    }
+
+    /// The command and its client, or the feature that the node itself needs.
+    pub fn cause(&self) -> &str {
+        &self.cause
+    }
 }
 
 /// The configurations of a move, in order.

@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u64};
-pub use crate::compat::ids::*;
 
 /// The id of a node. Its operator chooses it once and never reuses it. Ids begin with 1 and are
 /// small, because they index buffers.

@@ -8,7 +8,6 @@ pub mod budget;
 pub mod bytes;
 pub mod cluster;
 pub mod command;
-mod compat;
 pub mod config;
 mod context;
 pub mod crdt;
@@ -18,7 +17,6 @@ pub mod engine;
 mod entry;
 pub mod event;
 mod eventual;
-pub mod extra;
 pub mod ids;
 pub mod latency;
 mod lineage;
@@ -43,7 +41,6 @@ mod swim;
 pub mod time;
 pub mod wal;
 
-pub use compat::{engine::*, ids::*, outputs::*};
 pub use config::VERSION;
 pub use engine::{Admission, Engine, EventualView, Recovery, ReplicaView, Role, Standing, Turn};
 pub use event::{Event, Liveness};
@@ -51,8 +48,8 @@ pub use ids::{
     ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,
 };
 pub use outputs::{
-    Buffers, DiskBatch, DiskOp, FileId, Given, Outputs, Pool, Secret, SecretOutcome, SecretWork,
-    SharedPart, SyncToken, Work, WorkDone,
+    AppliedFlush, Buffers, DiskBatch, DiskOp, DiskRead, FileId, FinalSave, Given, Outputs, Pool,
+    ReadToken, Secret, SecretOutcome, SecretWork, SharedPart, SyncToken, Work, WorkDone,
 };
 #[cfg(any(test, feature = "planted"))]
 #[doc(hidden)]

@@ -1,6 +1,7 @@
 //! The work that a turn leaves to its driver. The driver owns the buffers, clears them and uses
 //! them again.
 
+mod read;
 mod shared;
 
 use alloc::boxed::Box;
@@ -12,15 +13,14 @@ use core::any::Any;
 use core::fmt;
 use core::ops::Range;
 
-pub use crate::compat::outputs::*;
 use crate::event::Event;
 use crate::ids::{ClientId, EngineId, Index, PartitionId};
-use crate::time::Instant;
+use crate::time::{Instant, WallTime};
+pub use read::{DiskRead, ReadToken};
 pub use shared::SharedPart;
 
 /// All work of one turn. The driver may carry it out at once, in any order across kinds. The engine
 /// holds back whatever has to wait for the disk or a quorum.
-/// [`ExtraOutputs`](crate::extra::ExtraOutputs) extends it.
 #[derive(Debug, Default)]
 pub struct Outputs {
     /// Bytes for the same engine of other nodes; one buffer for each [`crate::NodeId`].
@@ -31,9 +31,13 @@ pub struct Outputs {
     pub replies: Buffers,
     /// Clients to close, after their bytes in `replies` are written.
     pub closes: Vec<ClientId>,
+    /// The clients in `closes` that get an RDB file first. They have asked for it by SYNC.
+    pub rdb_files: Vec<ClientId>,
     /// A client wants the node to stop: at once if true, else after its leaderships are
     /// transferred.
     pub shutdown: Option<bool>,
+    /// What the client behind `shutdown` expects of a [`crate::config::STANDALONE`] node.
+    pub final_save: FinalSave,
     /// A client wants a backup in the folder of the node. [`crate::Turn::saves`] takes the news.
     pub save: bool,
     /// Settings that CONFIG SET has changed, with their new values. All engines of a node return
@@ -49,6 +53,11 @@ pub struct Outputs {
     pub passed: Vec<(EngineId, WorkDone)>,
     /// Disk work. Order binds per file.
     pub disk: DiskBatch,
+    /// A read to carry out. There is none without [`crate::config::EngineConfig::reads_files`].
+    pub read: Option<DiskRead>,
+    /// The latest flush that a consensus replica has applied. No disk work of an earlier turn has
+    /// removed a file that it takes to undo it.
+    pub flush: Option<AppliedFlush>,
     /// Events for logs, metrics and traces. The protocol works the same if no one reads them.
     pub events: Vec<Event>,
     /// When to take the next turn even if nothing arrives, and why. Replaces the time from earlier
@@ -71,6 +80,7 @@ impl Outputs {
             && !self.save
             && !self.has_rare_work()
             && self.disk.ops.is_empty()
+            && self.read.is_none()
             && self.events.is_empty()
     }
 
@@ -80,9 +90,13 @@ impl Outputs {
         self.handoffs.clear();
         self.replies.clear();
         self.closes.clear();
+        self.rdb_files.clear();
         self.shutdown = None;
+        self.final_save = FinalSave::Skipped;
         self.save = false;
         self.disk.clear();
+        self.read = None;
+        self.flush = None;
         self.events.clear();
         self.wake_at = None;
         #[cfg(feature = "planted")]
@@ -103,6 +117,36 @@ impl Outputs {
             core::hint::cold_path();
         }
         any > 0
+    }
+}
+
+/// Whether a node writes a dump before it obeys SHUTDOWN.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FinalSave {
+    /// The client has said NOSAVE, or there are no save rules.
+    #[default]
+    Skipped,
+    /// The client has said FORCE: the node stops even if the save fails.
+    Tried,
+    /// If the driver reports that the save has failed, the client gets the error.
+    Required,
+}
+
+/// A FLUSHALL or FLUSHDB that a replica has applied, perhaps again after a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AppliedFlush {
+    /// When it was logged, by the wall clock of this node.
+    pub at: WallTime,
+    /// The last segment that may hold it.
+    pub segment: u64,
+}
+
+impl AppliedFlush {
+    /// A flush that needs the files of both, for as long as either does.
+    #[must_use]
+    pub fn covering(self, other: Option<Self>) -> Self {
+        let Self { at, segment } = other.unwrap_or(self);
+        Self { at: self.at.max(at), segment: self.segment.max(segment) }
     }
 }
 
@@ -448,7 +492,7 @@ impl DiskBatch {
     }
 }
 
-/// One disk operation. There is no read: disks are read only before the first turn.
+/// One disk operation. Reads are apart from these: see [`DiskRead`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiskOp {
     /// Write at an offset; the first write creates the file.
@@ -470,7 +514,7 @@ pub enum DiskOp {
     },
     /// Report `token` once all earlier operations are done. Their bytes then survive the end of
     /// this process, but perhaps not a loss of power. See also
-    /// [`crate::extra::ExtraConfig::syncs_overlap`].
+    /// [`crate::config::EngineConfig::syncs_overlap`].
     Report {
         /// Handed back through [`crate::Turn::disk_synced`].
         token: SyncToken,

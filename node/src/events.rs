@@ -5,8 +5,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use driftless_core::event::{MoveStep, StepDown};
-use driftless_core::extra::{ExtraEvent, Flush};
+use driftless_core::event::{Flush, MoveStep, Rise, StepDown};
 use driftless_core::ids::Epoch;
 use driftless_core::room::Resource;
 use driftless_core::{
@@ -34,6 +33,20 @@ macro_rules! events {
                         status.record_event(note($text, &[$((stringify!($field), &$field)),*]));
                     }
                 })*
+                // These tell the log more than the dashboard, or in other words.
+                Event::Flush(ref flush) => report_flush(flush, status),
+                Event::Rise(ref rise) => report_rise(rise, status),
+                Event::PasswordOverridden => report_overridden_password(status),
+                Event::ClientEvicted { ref address, bytes, .. } => {
+                    Eviction::Largest.log(address, bytes as usize);
+                }
+                Event::LogSending { partition, to, bytes } => {
+                    report_log_sending(partition, to, bytes);
+                }
+                Event::FeedLacksDisk { partition, to, bytes } => {
+                    report_lack_of_disk(partition, to, bytes, status);
+                }
+                Event::ReadFailed { file, offset } => report_failed_read(file, offset, status),
             }
         }
     };
@@ -379,56 +392,41 @@ fn ranges(mut partitions: Vec<PartitionId>) -> String {
     ranges.collect::<Vec<_>>().join(",")
 }
 
-/// Writes a further event of an engine to the log, and to the recent events.
-pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
-    match event {
-        ExtraEvent::Flush(flush) => report_flush(flush, status),
-        ExtraEvent::Rise(rise) => {
-            let to = rise.level().0;
-            let cause = rise.cause();
-            tracing::warn!(to, cause, "asks to raise the feature level");
-            status.record_event(format!("asks for feature level {to}: {cause}"));
-        }
-        ExtraEvent::PasswordOverridden => {
-            tracing::warn!(
-                "the user default has further passwords from ACL rules, or needs none. They stay \
-                 valid, and the setting password has no effect on logins. `ACL SETUSER default \
-                 settingspass` revokes them, and leaves only the password of the setting"
-            );
-            status.record_event("ACL rules override the setting password".to_owned());
-        }
-        ExtraEvent::ClientEvicted { address, bytes, .. } => {
-            Eviction::Largest.log(address, *bytes as usize);
-        }
-        &ExtraEvent::LogSending {
-            partition: PartitionId(partition),
-            to: NodeId(to),
-            bytes,
-            ..
-        } => {
-            tracing::info!(
-                partition,
-                to,
-                bytes,
-                "sends the log on disk to a replica that is behind"
-            );
-        }
-        &ExtraEvent::FeedLacksDisk {
-            partition: PartitionId(partition),
-            to: NodeId(to),
-            bytes,
-            ..
-        } => {
-            tracing::warn!(partition, to, bytes, "needs more disk space to let a replica catch up");
-            status.record_event(format!("has too little disk space to let node {to} catch up"));
-        }
-        &ExtraEvent::ReadFailed { file, offset, .. } => {
-            let file = file_name(file);
-            tracing::warn!(%file, offset, "cannot read a file for a replica, and sends a new snapshot");
-            status.record_event(format!("cannot read {file} at offset {offset}"));
-        }
-        other => tracing::warn!(event = ?other, "an engine reports an event without a text"),
-    }
+fn report_rise(rise: &Rise, status: &NodeStatus) {
+    let to = rise.level().0;
+    let cause = rise.cause();
+    tracing::warn!(to, cause, "asks to raise the feature level");
+    status.record_event(format!("asks for feature level {to}: {cause}"));
+}
+
+fn report_overridden_password(status: &NodeStatus) {
+    tracing::warn!(
+        "the user default has further passwords from ACL rules, or needs none. They stay valid, \
+         and the setting password has no effect on logins. `ACL SETUSER default settingspass` \
+         revokes them, and leaves only the password of the setting"
+    );
+    status.record_event("ACL rules override the setting password".to_owned());
+}
+
+fn report_log_sending(PartitionId(partition): PartitionId, NodeId(to): NodeId, bytes: u64) {
+    tracing::info!(partition, to, bytes, "sends the log on disk to a replica that is behind");
+}
+
+fn report_lack_of_disk(
+    partition: PartitionId,
+    NodeId(to): NodeId,
+    bytes: u64,
+    status: &NodeStatus,
+) {
+    let partition = partition.0;
+    tracing::warn!(partition, to, bytes, "needs more disk space to let a replica catch up");
+    status.record_event(format!("has too little disk space to let node {to} catch up"));
+}
+
+fn report_failed_read(file: FileId, offset: u64, status: &NodeStatus) {
+    let file = file_name(file);
+    tracing::warn!(%file, offset, "cannot read a file for a replica, and sends a new snapshot");
+    status.record_event(format!("cannot read {file} at offset {offset}"));
 }
 
 /// Logs a flush, with the time that `driftless restore --until` takes to undo it.

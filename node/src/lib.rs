@@ -7,7 +7,6 @@ pub mod bounds;
 pub mod calendar;
 pub mod capacity;
 pub mod clock;
-mod compat;
 pub mod disk;
 pub mod doors;
 pub mod engine;
@@ -46,5 +45,4 @@ pub mod unicode;
 pub mod usage;
 pub mod value;
 
-pub use compat::root::*;
 pub use error::NodeError;

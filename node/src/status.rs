@@ -23,7 +23,6 @@ mod recent_errors;
 mod recent_events;
 mod replication;
 mod start;
-mod types;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -83,7 +82,6 @@ pub struct NodeStatus {
     pub(crate) drift: drift::Drift,
     pub(crate) footprints: footprints::Footprints,
     pub(crate) loading: Loading,
-    pub(crate) module_keys: types::ModuleKeys,
     pub(crate) indexes: indexes::Indexes,
     pub(crate) recent_errors: recent_errors::RecentErrors,
     pub(crate) machine_zone: machine_zone::MachineZone,
@@ -195,8 +193,8 @@ pub struct ReplicaFacts {
     pub last_change: u64,
     /// Its keys.
     pub keys: u64,
-    /// Its keys, by [`store::Kind`]. Those of modules have no kind.
-    pub keys_by_type: [u64; store::Kind::ALL.len()],
+    /// Its keys, by [`store::Type`].
+    pub keys_by_type: [u64; store::Type::ALL.len()],
     /// Keys with a deadline.
     pub expiring: u64,
     /// Bytes of keys, values and tables.
@@ -210,8 +208,8 @@ pub struct ReplicaFacts {
 pub struct KeyCounts {
     /// All keys.
     pub all: u64,
-    /// Keys by [`store::Kind`]. Those of modules have no kind.
-    pub by_type: [u64; store::Kind::ALL.len()],
+    /// Keys by [`store::Type`].
+    pub by_type: [u64; store::Type::ALL.len()],
     /// Keys with a deadline.
     pub expiring: u64,
 }
@@ -256,7 +254,6 @@ impl NodeStatus {
             vitals: (0..engines).map(|_| Mutex::default()).collect(),
             commands: Mutex::default(),
             across: Mutex::default(),
-            module_keys: types::ModuleKeys::default(),
             indexes: indexes::Indexes::default(),
             members: Mutex::default(),
             hosts: Mutex::default(),
@@ -327,7 +324,6 @@ impl NodeStatus {
         lock(&self.across).insert(id, engine.across_counts());
         self.crossings.update(id, engine);
         self.catch_up.update(id, engine);
-        self.module_keys.update(id, engine);
         self.indexes.update(id, engine);
         let partitions: Vec<_> = engine
             .known_partitions()
@@ -504,7 +500,7 @@ impl KeyCounts {
     fn of(store: &store::Store) -> Self {
         Self {
             all: keyspaces().map(|keyspace| store.len(keyspace)).sum(),
-            by_type: store::Kind::ALL.map(|kind| store.len_of(kind)),
+            by_type: store::Type::ALL.map(|kind| store.len_of(kind)),
             expiring: keyspaces().map(|keyspace| store.len_expiring(keyspace)).sum(),
         }
     }

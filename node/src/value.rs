@@ -1,7 +1,7 @@
 //! Whole values of any type, as the commands of Redis read them.
 
 use driftless_core::command::types::ModuleType;
-use driftless_core::store::{Kind, Type};
+use driftless_core::store::Type;
 
 use crate::answer::Answer;
 
@@ -10,7 +10,7 @@ use crate::answer::Answer;
 #[doc(hidden)]
 pub enum Shape {
     /// By the commands of one of its own types.
-    Plain(Kind),
+    Plain(Type),
     /// As one text, by the commands of a module.
     Module(&'static ModuleType),
 }
@@ -20,7 +20,7 @@ impl Shape {
     /// unknown type.
     pub fn named(name: &str) -> Option<Self> {
         let value_type = Type::named(name.as_bytes())?;
-        value_type.kind().map(Self::Plain).or_else(|| ModuleType::of(value_type).map(Self::Module))
+        Some(ModuleType::of(value_type).map_or(Self::Plain(value_type), Self::Module))
     }
 
     /// The inverse of [`Self::named`].
@@ -46,20 +46,16 @@ pub fn is_wrong_type(error: &str) -> bool {
     error.starts_with("WRONGTYPE") || error.ends_with("Existing key has wrong Redis type")
 }
 
-/// The kind with this name, as TYPE replies with it. `None` for a missing key or any other type.
-pub fn kind_named(name: &str) -> Option<Kind> {
-    Kind::ALL.into_iter().find(|kind| kind.name() == name)
-}
-
 /// The command that reads the whole value of a key.
-pub fn read_command(kind: Kind, key: &[u8]) -> Vec<&[u8]> {
+pub fn read_command(kind: Type, key: &[u8]) -> Vec<&[u8]> {
     match kind {
-        Kind::String => vec![b"GET", key],
-        Kind::List => vec![b"LRANGE", key, b"0", b"-1"],
-        Kind::Set => vec![b"SMEMBERS", key],
-        Kind::Hash => vec![b"HGETALL", key],
-        Kind::SortedSet => vec![b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"],
-        Kind::Stream => vec![b"XRANGE", key, b"-", b"+"],
+        Type::String => vec![b"GET", key],
+        Type::List => vec![b"LRANGE", key, b"0", b"-1"],
+        Type::Set => vec![b"SMEMBERS", key],
+        Type::Hash => vec![b"HGETALL", key],
+        Type::SortedSet => vec![b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"],
+        Type::Stream => vec![b"XRANGE", key, b"-", b"+"],
+        Type::Json => vec![b"JSON.GET", key],
     }
 }
 

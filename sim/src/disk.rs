@@ -8,7 +8,7 @@ mod retained;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use driftless_core::extra::SyncedEnd;
+use driftless_core::config::SyncedEnd;
 use driftless_core::rng::Chance;
 use driftless_core::{FileContent, FileId};
 

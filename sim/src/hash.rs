@@ -3,7 +3,6 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::check::hash::mix;
-pub use crate::compat::hash::*;
 
 /// A running hash. Two runs with equal hashes saw the same bytes in the same order.
 #[derive(Debug)]

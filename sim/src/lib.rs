@@ -46,5 +46,3 @@ pub mod unfair;
 pub mod window;
 mod workload;
 pub mod world;
-
-pub use compat::root::*;

@@ -11,7 +11,6 @@ use cpu_time::ProcessTime;
 
 use crate::check::Searched;
 use crate::check::planted::ASSERTION;
-pub use crate::compat::swarm::*;
 use crate::coverage::Coverage;
 use crate::options::Options;
 use crate::rows::RowCounts;

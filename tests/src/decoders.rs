@@ -25,11 +25,10 @@ use driftless_core::command::{self, Applying};
 use driftless_core::config::{Bug, EngineConfig};
 use driftless_core::engine::describe_frames;
 use driftless_core::outputs::DiskBatch;
-use driftless_core::placement::{KeyspaceSet, Partitioning};
-use driftless_core::placement::{Placement, Site};
+use driftless_core::placement::{KeyspaceSet, Partitioning, Placement, Site};
 use driftless_core::resp::{ArgsBuffer, Parsed, Reply, parse};
 use driftless_core::rng::Seed;
-use driftless_core::store::{Kind, Store, Version};
+use driftless_core::store::{Store, Type, Version};
 use driftless_core::wal::{Beginning, Identity, Wal, WalRecovery};
 use driftless_core::{
     ClusterId, DiskOp, Engine, EngineId, Epoch, FileId, Index, Instant, Key, Keyspace, NodeId, Now,
@@ -499,7 +498,7 @@ fn import_sample() -> Vec<u8> {
     let mut records = Vec::new();
     let key = |name| Key { keyspace: Keyspace(0), name };
     store.set(key(b"k"), b"value", Some(WALL), Version(1));
-    store.edit(key(b"l"), Kind::List, None, Version(2), &mut |list| list.push(b"\x02an element"));
+    store.edit(key(b"l"), Type::List, None, Version(2), &mut |list| list.push(b"\x02an element"));
     for (name, from) in [(b"k", 0), (b"k", 3), (b"l", 0), (b"a", 0)] {
         store.export(key(name), from, 3, &mut records);
     }

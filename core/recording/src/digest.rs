@@ -5,8 +5,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use driftless_core::cluster::ClusterOutputs;
-use driftless_core::extra::ExtraOutputs;
-use driftless_core::{Buffers, DiskOp, Engine, FileId, Instant, Outputs};
+use driftless_core::{Buffers, DiskOp, FileId, Instant, Outputs};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -28,11 +27,6 @@ pub struct Digest([u32; KINDS.len()]);
 impl Digest {
     /// The digest of an engine's turn.
     pub fn of(out: &Outputs) -> Self {
-        Self::with_extra(out, &ExtraOutputs::default())
-    }
-
-    /// The same with its further outputs, for a recording with a [`crate::Record::Config`].
-    pub fn with_extra(out: &Outputs, extra: &ExtraOutputs) -> Self {
         let mut handoffs = Hash::default().buffers(&out.handoffs);
         for (engine, done) in &out.passed {
             let bytes = done.encode_passed().unwrap_or_default();
@@ -52,21 +46,16 @@ impl Digest {
             .rare(&out.work)
             .rare(out.shutdown.as_slice())
             .rare(out.save.then_some("save").as_slice())
-            .rare(&extra.rdb_files);
+            .rare(&out.rdb_files);
         Self::from_hashes([
             Hash::default().buffers(&out.sends),
             handoffs,
             Hash::default().buffers(&out.replies).shared(&out.replies).rare(&out.closes),
-            disk.rare(extra.read.as_slice()),
-            Hash::default().rare(&out.events).rare(&extra.events),
+            disk.rare(out.read.as_slice()),
+            Hash::default().rare(&out.events),
             requests,
             Hash::default().wake(out.wake_at),
         ])
-    }
-
-    /// The digest of the last turn of an engine, with its further outputs if they are recorded.
-    pub(crate) fn of_turn(engine: &Engine, out: &Outputs, has_extra: bool) -> Self {
-        if has_extra { Self::with_extra(out, engine.extra_outputs()) } else { Self::of(out) }
     }
 
     /// The digest of a membership machine's turn.

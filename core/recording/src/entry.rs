@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bincode::config::{self, Config};
-use driftless_core::budget::Budget;
 use driftless_core::bytes::Malformed;
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::EngineConfig;
@@ -15,17 +14,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::input::{Input, MembershipInput};
-use crate::record::Record;
 
 /// Bytes that the fields of an entry may take: ten times the start of an engine with the most
 /// nodes and partitions.
 const FIELD_BYTES: usize = 16 << 20;
 
-pub(crate) fn encoding() -> impl Config {
+fn encoding() -> impl Config {
     config::standard().with_limit::<FIELD_BYTES>()
 }
 
-/// An entry of a recording. [`Record`] has further kinds.
+/// An entry of a recording.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound(deserialize = ""))]
 pub enum Entry<'a> {
@@ -67,16 +65,8 @@ impl<'a> Entry<'a> {
         block.extend_from_slice(bytes);
     }
 
-    /// Takes the first entry out of the rest of a block, and skips other records before it.
+    /// Takes the first entry out of the rest of a block.
     pub fn take(block: &mut &'a [u8]) -> Result<Self, Malformed> {
-        loop {
-            if let Record::Entry(entry) = Record::take(block)? {
-                return Ok(entry);
-            }
-        }
-    }
-
-    pub(crate) fn decode(block: &mut &'a [u8]) -> Result<Self, Malformed> {
         let decoded = bincode::serde::decode_from_slice::<(Self, usize), _>(block, encoding());
         let ((entry, length), used) = decoded.map_err(|_| Malformed)?;
         let (bytes, rest) = block[used..].split_at_checked(length).ok_or(Malformed)?;
@@ -90,7 +80,10 @@ impl<'a> Entry<'a> {
             | Self::Passed(bytes)
             | Self::MembershipInput(MembershipInput::Receive(_, bytes))
             | Self::Input(
-                Input::Receive(_, bytes) | Input::Handoff(_, bytes) | Input::Commands { bytes, .. },
+                Input::Receive(_, bytes)
+                | Input::Handoff(_, bytes)
+                | Input::DiskRead(_, bytes)
+                | Input::Commands { bytes, .. },
             ) => bytes,
             _ => &[],
         }
@@ -108,7 +101,10 @@ impl<'a> Entry<'a> {
             | Self::Passed(bytes)
             | Self::MembershipInput(MembershipInput::Receive(_, bytes))
             | Self::Input(
-                Input::Receive(_, bytes) | Input::Handoff(_, bytes) | Input::Commands { bytes, .. },
+                Input::Receive(_, bytes)
+                | Input::Handoff(_, bytes)
+                | Input::DiskRead(_, bytes)
+                | Input::Commands { bytes, .. },
             ) => *bytes = own,
             _ if own.is_empty() => {}
             _ => return None,
@@ -122,9 +118,6 @@ impl<'a> Entry<'a> {
 pub struct EngineStart {
     pub(crate) now: Now,
     pub(crate) config: EngineConfig,
-    /// A [`Record::Config`] replaces these two.
-    budget: Budget,
-    syncs_overlap: bool,
     /// The settings of the server. The configuration has names that serde cannot restore.
     settings: Vec<(String, String)>,
     placement: Placement,
@@ -152,8 +145,6 @@ impl EngineStart {
         Self {
             now,
             config: config.clone(),
-            budget: Budget::default(),
-            syncs_overlap: false,
             settings: settings.map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
             placement: placement.clone(),
             ring: first.encode(),
@@ -165,18 +156,6 @@ impl EngineStart {
             seed,
             listing: listing.to_vec(),
         }
-    }
-
-    /// Takes the argument of [`Recovery::with_budget`].
-    #[must_use]
-    pub fn with_budget(self, budget: Budget) -> Self {
-        Self { budget, ..self }
-    }
-
-    /// Takes the argument of [`Recovery::with_overlapping_syncs`].
-    #[must_use]
-    pub fn with_overlapping_syncs(self, syncs_overlap: bool) -> Self {
-        Self { syncs_overlap, ..self }
     }
 
     /// Begins the same recovery. The names of the settings are never freed.
@@ -191,10 +170,7 @@ impl EngineStart {
         config.server.settings =
             settings.into_iter().map(|(name, value)| (&*name.leak(), value)).collect();
         let recovery = Recovery::new(config, &Arc::new(placement), seed, &listing);
-        Ok(recovery
-            .with_ring(ring, me)
-            .with_budget(self.budget)
-            .with_overlapping_syncs(self.syncs_overlap))
+        Ok(recovery.with_ring(ring, me))
     }
 
     pub(crate) fn settings(&self) -> &[(String, String)] {

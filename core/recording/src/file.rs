@@ -7,9 +7,7 @@ use driftless_core::VERSION;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The number of the format.
-pub const FORMAT: u32 = 3;
-/// The first format, which has only entries. It is read the same way.
-const FORMER_FORMAT: u32 = 1;
+pub const FORMAT: u32 = 4;
 /// The extension of the files.
 pub const EXTENSION: &str = "recording";
 
@@ -19,11 +17,7 @@ const FRAME_BYTES: usize = 24;
 
 /// The first line of a file.
 pub fn first_line() -> String {
-    line_of(FORMAT)
-}
-
-fn line_of(format: u32) -> String {
-    format!("{MAGIC}{format} {VERSION}\n")
+    format!("{MAGIC}{FORMAT} {VERSION}\n")
 }
 
 /// The bytes in front of a block. The blocks of a file count from 0.
@@ -98,8 +92,7 @@ impl<R: BufRead> Blocks<R> {
     pub fn open(mut file: R) -> Result<Self, ReadError> {
         let mut line = Vec::new();
         file.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line)?;
-        let is_of = |format| line_of(format).as_bytes().starts_with(&line);
-        if !is_of(FORMAT) && !is_of(FORMER_FORMAT) {
+        if !first_line().as_bytes().starts_with(&line) {
             let line = String::from_utf8_lossy(&line);
             let words = line.strip_prefix(MAGIC).and_then(|it| it.trim_end().split_once(' '));
             let (format, release) = words.ok_or(ReadError::Foreign)?;

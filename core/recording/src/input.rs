@@ -5,20 +5,15 @@ use std::net::SocketAddr;
 use driftless_core::budget::{Heap, Report};
 use driftless_core::cluster::ClusterTurn;
 use driftless_core::command::connection::{Buffered, Measured, NodeAddress, Saves};
-use driftless_core::extra::ReadToken;
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, parse};
 use driftless_core::ring::Level;
 use driftless_core::room::Capacity;
-use driftless_core::{ClientId, EngineId, Liveness, NodeId, SecretOutcome, SyncToken, Turn};
+use driftless_core::{
+    ClientId, EngineId, Liveness, NodeId, ReadToken, SecretOutcome, SyncToken, Turn,
+};
 use serde::{Deserialize, Serialize};
 
-use crate::entry::encoding;
-
-/// No engine has this number. In format 1, a hand-off from it holds a memory report.
-const DRIVER: EngineId = EngineId(u8::MAX);
-
 /// An input of an engine. Most variants stand for the method of [`Turn`] with their name.
-/// [`ExtraInput`] has further ones.
 ///
 /// Borrowed bytes do not pass through serde: see [`crate::Entry::put`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,16 +21,22 @@ const DRIVER: EngineId = EngineId(u8::MAX);
 pub enum Input<'a> {
     Measured(Measured),
     Capacity(Capacity),
+    MemoryReport(Box<Report>),
+    Heap(Box<Heap>),
     DiskSynced(SyncToken),
+    DiskRead(ReadToken, #[serde(skip)] &'a [u8]),
     DiskFailed,
     Liveness(NodeId, Liveness),
     Levels(Vec<(NodeId, Level)>),
     Raise(Level),
     PeerUnsent(NodeId, usize),
     PeerReset(NodeId),
+    PeerRefused(NodeId),
     Receive(NodeId, #[serde(skip)] &'a [u8]),
     Handoff(EngineId, #[serde(skip)] &'a [u8]),
     Addresses(Vec<NodeAddress>),
+    SentinelPorts(Vec<(NodeId, u16)>),
+    Zone(String),
     Saves(Box<Saves>),
     SecretsDone(u64, Option<Vec<SecretOutcome>>),
     ClientOpened(ClientId),
@@ -56,6 +57,8 @@ pub enum Input<'a> {
     ClientEnded(ClientId, Option<String>),
     ClientWaitsNoLonger(ClientId),
     ClientGone(ClientId),
+    ClientUnreachable(ClientId),
+    SharedSent(ClientId, usize),
     Retire,
 }
 
@@ -74,11 +77,6 @@ impl Input<'_> {
             Self::PeerUnsent(node, bytes) => turn.peer_unsent(node, bytes),
             Self::PeerReset(node) => turn.peer_reset(node),
             Self::Receive(from, bytes) => _ = turn.receive(from, bytes),
-            Self::Handoff(DRIVER, bytes) => {
-                if let Ok((report, _)) = bincode::serde::decode_from_slice(bytes, encoding()) {
-                    ExtraInput::MemoryReport(report).give(turn);
-                }
-            }
             Self::Handoff(from, bytes) => turn.handoff(from, bytes),
             Self::Addresses(ref addresses) => turn.addresses(addresses),
             Self::Saves(ref saves) => turn.saves(saves),
@@ -102,40 +100,15 @@ impl Input<'_> {
             }
             Self::ClientWaitsNoLonger(client) => turn.client_waits_no_longer(client),
             Self::ClientGone(client) => turn.client_gone(client),
-            Self::Retire => turn.retire(),
-        }
-    }
-}
-
-/// An input of an engine that [`Input`] has no variant for: the method of [`Turn`] with its name.
-/// New variants go to the end, because recordings store their numbers.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the methods of `Turn` describe them")]
-#[non_exhaustive]
-pub enum ExtraInput {
-    MemoryReport(Box<Report>),
-    SharedSent(ClientId, usize),
-    Heap(Box<Heap>),
-    PeerRefused(NodeId),
-    ClientUnreachable(ClientId),
-    DiskRead(ReadToken, Vec<u8>),
-    SentinelPorts(Vec<(NodeId, u16)>),
-    Zone(String),
-}
-
-impl ExtraInput {
-    /// Gives the input to a turn.
-    #[inline]
-    pub fn give(&self, turn: &mut Turn<'_>) {
-        match *self {
             Self::MemoryReport(ref report) => turn.memory_report(report),
             Self::SharedSent(client, count) => turn.shared_sent(client, count),
             Self::Heap(ref heap) => turn.heap(**heap),
             Self::PeerRefused(node) => turn.peer_refused(node),
             Self::ClientUnreachable(client) => turn.client_unreachable(client),
-            Self::DiskRead(token, ref bytes) => turn.disk_read(token, bytes),
+            Self::DiskRead(token, bytes) => turn.disk_read(token, bytes),
             Self::SentinelPorts(ref ports) => turn.sentinel_ports(ports),
             Self::Zone(ref zone) => turn.zone(zone),
+            Self::Retire => turn.retire(),
         }
     }
 }

@@ -5,13 +5,11 @@ mod entry;
 mod file;
 mod input;
 mod player;
-mod record;
 mod recorder;
 
 pub use digest::Digest;
 pub use entry::{EngineStart, Entry, MembershipStart};
 pub use file::{Blocks, EXTENSION, FORMAT, ReadError, first_line, frame};
-pub use input::{ExtraInput, Input, MembershipInput, commands};
+pub use input::{Input, MembershipInput, commands};
 pub use player::{Difference, Played, Player, Produced};
-pub use record::Record;
 pub use recorder::{RecordedTurn, Recorder, Sink};

@@ -6,7 +6,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use driftless_core::bytes::Malformed;
 use driftless_core::cluster::{Cluster, ClusterOutputs};
-use driftless_core::extra::ExtraConfig;
 use driftless_core::wal::WalError;
 use driftless_core::{
     Engine, EngineId, FileContent, NodeId, Now, Outputs, Recovery, Span, Work, WorkDone,
@@ -15,8 +14,7 @@ use driftless_core::{
 use crate::digest::Digest;
 use crate::entry::Entry;
 use crate::file::{Blocks, ReadError};
-use crate::input::{ExtraInput, Input};
-use crate::record::Record;
+use crate::input::Input;
 use crate::recorder::number_work;
 
 /// Replays an engine or a membership machine.
@@ -30,7 +28,6 @@ pub struct Player<R> {
     engine: Option<EngineId>,
     settings: Vec<(String, String)>,
     machine: Machine,
-    extra_inputs: Vec<ExtraInput>,
     /// When the recovery began.
     begun: Option<Now>,
     /// The time since 1970 at which the monotonic clock showed 0.
@@ -41,8 +38,7 @@ pub struct Player<R> {
 
 #[derive(Debug)]
 enum Machine {
-    /// Also whether the recording has a [`Record::Config`].
-    Recovery(Option<Box<Recovery>>, bool),
+    Recovery(Option<Box<Recovery>>),
     Engine(Box<Replayed>),
     Membership(Box<(Cluster, ClusterOutputs)>),
 }
@@ -52,7 +48,6 @@ enum Machine {
 struct Replayed {
     engine: Engine,
     out: Outputs,
-    has_extra: bool,
     /// Work whose result no turn has taken yet.
     waiting: BTreeMap<u64, Work>,
     works: u64,
@@ -63,7 +58,7 @@ struct Replayed {
 /// A step of a replay: a turn, or a part of the recovery.
 #[derive(Debug)]
 pub struct Played<'p> {
-    /// The entries between the time and the digest. See also [`Player::extra_inputs`].
+    /// The entries between the time and the digest.
     pub inputs: Vec<Entry<'p>>,
     /// The outputs of the replay.
     pub produced: Produced<'p>,
@@ -122,17 +117,13 @@ impl<R: BufRead> Player<R> {
             return Ok(None);
         }
         let mut rest = block.as_slice();
-        let start = guarded(|| match Entry::decode(&mut rest)? {
+        let start = guarded(|| match Entry::take(&mut rest)? {
             Entry::Engine(start) => {
                 let node = start.config.node;
                 let engine = start.config.engine;
                 let now = start.now;
                 let settings = start.settings().to_vec();
-                let recovery = start.recovery()?;
-                let extra = take_config(&mut rest);
-                let has_extra = extra.is_some();
-                let recovery = extra.into_iter().fold(recovery, Recovery::with_extra);
-                let machine = Machine::Recovery(Some(Box::new(recovery)), has_extra);
+                let machine = Machine::Recovery(Some(Box::new(start.recovery()?)));
                 Ok((node, Some(engine), settings, Some(now), machine))
             }
             Entry::Membership(start) => {
@@ -158,7 +149,6 @@ impl<R: BufRead> Player<R> {
             engine,
             settings,
             machine,
-            extra_inputs: Vec::new(),
             begun,
             origin,
             turns,
@@ -174,7 +164,7 @@ impl<R: BufRead> Player<R> {
                 return Ok(None);
             }
         }
-        let now = match Entry::decode(&mut &self.block[self.at..]) {
+        let now = match Entry::take(&mut &self.block[self.at..]) {
             Ok(Entry::Turn(now)) => Some(now),
             Ok(Entry::Piece { .. }) => self.begun,
             _ => None,
@@ -190,15 +180,15 @@ impl<R: BufRead> Player<R> {
     pub fn step(&mut self) -> Result<Played<'_>, ReadError> {
         let malformed = ReadError::Malformed(self.blocks.offset());
         let mut rest = &self.block[self.at..];
-        let mut records = Vec::new();
-        let outcome = guarded(|| match Entry::decode(&mut rest)? {
+        let mut inputs = Vec::new();
+        let outcome = guarded(|| match Entry::take(&mut rest)? {
             Entry::Piece { bytes, unreadable, is_last } => {
                 self.machine.feed(FileContent { bytes: bytes.into(), unreadable }, is_last)
             }
             Entry::Turn(now) => {
-                let recorded = take_inputs(&mut rest, &mut records)?;
+                let recorded = take_inputs(&mut rest, &mut inputs)?;
                 self.turns += 1;
-                let digest = self.machine.turn(now, &records)?;
+                let digest = self.machine.turn(now, &inputs)?;
                 self.hash = digest.after(self.hash);
                 match recorded.map(|recorded| recorded.differences(digest)) {
                     Some(kinds) if kinds.is_empty() => Ok(()),
@@ -214,21 +204,7 @@ impl<R: BufRead> Player<R> {
             Err(Stop::Differs(difference)) => Some(difference),
             Err(Stop::Malformed) => return Err(malformed),
         };
-        let mut inputs = Vec::new();
-        self.extra_inputs.clear();
-        for record in records {
-            match record {
-                Record::Entry(entry) => inputs.push(entry),
-                Record::Input(input) => self.extra_inputs.push(input),
-                Record::Config(_) => return Err(malformed),
-            }
-        }
         Ok(Played { inputs, produced: self.machine.produced(), difference })
-    }
-
-    /// The further inputs of the latest step.
-    pub fn extra_inputs(&self) -> &[ExtraInput] {
-        &self.extra_inputs
     }
 
     /// The machine, and the outputs of its latest turn.
@@ -270,23 +246,15 @@ impl<R: BufRead> Player<R> {
 /// Takes the inputs of a turn. Returns its digest, unless the node ended within the turn.
 fn take_inputs<'a>(
     rest: &mut &'a [u8],
-    inputs: &mut Vec<Record<'a>>,
+    inputs: &mut Vec<Entry<'a>>,
 ) -> Result<Option<Digest>, Malformed> {
     while !rest.is_empty() {
-        match Record::take(rest)? {
-            Record::Entry(Entry::Finished(digest)) => return Ok(Some(digest)),
+        match Entry::take(rest)? {
+            Entry::Finished(digest) => return Ok(Some(digest)),
             input => inputs.push(input),
         }
     }
     Ok(None)
-}
-
-/// Takes the further configuration, if the start of an engine has one.
-fn take_config(rest: &mut &[u8]) -> Option<ExtraConfig> {
-    let mut behind = *rest;
-    let Ok(Record::Config(extra)) = Record::take(&mut behind) else { return None };
-    *rest = behind;
-    Some(*extra)
 }
 
 /// A panic of the core is a result: the recording of a crash should end with it.
@@ -301,21 +269,19 @@ fn guarded<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
 impl Machine {
     fn feed(&mut self, piece: FileContent<'_>, is_last: bool) -> Result<(), Stop> {
         match self {
-            Self::Recovery(Some(recovery), _) => Ok(recovery.feed_piece(piece, is_last)?),
+            Self::Recovery(Some(recovery)) => Ok(recovery.feed_piece(piece, is_last)?),
             _ => Err(Stop::Malformed),
         }
     }
 
-    fn turn(&mut self, now: Now, inputs: &[Record<'_>]) -> Result<Digest, Stop> {
+    fn turn(&mut self, now: Now, inputs: &[Entry<'_>]) -> Result<Digest, Stop> {
         match self {
-            Self::Recovery(recovery, has_extra) => {
+            Self::Recovery(recovery) => {
                 let recovery = recovery.take().filter(|_| inputs.is_empty()).ok_or(Malformed)?;
                 let mut out = Outputs::default();
                 let engine = recovery.finish(now, &mut out)?;
                 let waiting = BTreeMap::new();
-                let has_extra = *has_extra;
-                let mut replayed =
-                    Replayed { engine, out, has_extra, waiting, works: 0, clients: 0 };
+                let mut replayed = Replayed { engine, out, waiting, works: 0, clients: 0 };
                 let digest = replayed.finish();
                 *self = Self::Engine(Box::new(replayed));
                 Ok(digest)
@@ -325,8 +291,8 @@ impl Machine {
                 let (cluster, out) = &mut **machine;
                 out.clear();
                 let mut turn = cluster.turn(now, out);
-                for record in inputs {
-                    let Record::Entry(Entry::MembershipInput(input)) = record else {
+                for entry in inputs {
+                    let Entry::MembershipInput(input) = entry else {
                         return Err(Stop::Malformed);
                     };
                     input.give(&mut turn);
@@ -339,7 +305,7 @@ impl Machine {
 
     fn produced(&self) -> Produced<'_> {
         match self {
-            Self::Recovery(..) => Produced::Nothing,
+            Self::Recovery(_) => Produced::Nothing,
             Self::Engine(replayed) => Produced::Engine(&replayed.engine, &replayed.out),
             Self::Membership(machine) => Produced::Membership(&machine.0, &machine.1),
         }
@@ -347,25 +313,24 @@ impl Machine {
 }
 
 impl Replayed {
-    fn turn(&mut self, now: Now, inputs: &[Record<'_>]) -> Result<Digest, Malformed> {
+    fn turn(&mut self, now: Now, inputs: &[Entry<'_>]) -> Result<Digest, Malformed> {
         self.out.clear();
         let mut turn = self.engine.turn(now, &mut self.out);
-        for record in inputs {
-            match record {
-                Record::Input(input) => input.give(&mut turn),
+        for entry in inputs {
+            match entry {
                 // The engine keeps its clients in a vector.
-                Record::Entry(Entry::Input(Input::ClientOpened(id))) if id.0 > self.clients => {
+                Entry::Input(Input::ClientOpened(id)) if id.0 > self.clients => {
                     return Err(Malformed);
                 }
-                Record::Entry(Entry::Input(input)) => {
+                Entry::Input(input) => {
                     let opens = matches!(input, Input::ClientOpened(_));
                     self.clients = self.clients.saturating_add(opens.into());
                     input.give(&mut turn);
                 }
-                Record::Entry(Entry::WorkDone(number)) => {
+                Entry::WorkDone(number) => {
                     turn.work_done(self.waiting.remove(number).ok_or(Malformed)?.run());
                 }
-                Record::Entry(Entry::Passed(bytes)) => {
+                Entry::Passed(bytes) => {
                     turn.work_done(WorkDone::decode_passed(bytes)?);
                 }
                 _ => return Err(Malformed),
@@ -378,7 +343,7 @@ impl Replayed {
     fn finish(&mut self) -> Digest {
         let first = self.works;
         number_work(&mut self.out, &mut self.works);
-        let digest = Digest::of_turn(&self.engine, &self.out, self.has_extra);
+        let digest = Digest::of(&self.out);
         self.waiting.extend((first..).zip(self.out.work.drain(..)));
         digest
     }

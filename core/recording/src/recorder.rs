@@ -3,9 +3,7 @@
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use driftless_core::budget::Report;
 use driftless_core::cluster::{Cluster, ClusterOutputs};
-use driftless_core::extra::ExtraConfig;
 use driftless_core::wal::WalError;
 use driftless_core::{
     ClientId, Engine, FileContent, Instant, NodeId, Now, Outputs, Recovery, Span, Turn, WorkDone,
@@ -13,8 +11,7 @@ use driftless_core::{
 
 use crate::digest::Digest;
 use crate::entry::Entry;
-use crate::input::{ExtraInput, Input, MembershipInput};
-use crate::record::Record;
+use crate::input::{Input, MembershipInput};
 
 /// A block ends with the turn that reaches this size, or this age.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -40,8 +37,6 @@ struct Active {
     now: Instant,
     due: Instant,
     works: u64,
-    /// Whether the recording has a [`Record::Config`].
-    has_extra: bool,
 }
 
 impl Recorder {
@@ -49,14 +44,7 @@ impl Recorder {
     pub fn new(sink: Box<dyn Sink>) -> Self {
         let now = Instant(0);
         let due = Instant(0);
-        Self(Some(Box::new(Active {
-            sink,
-            block: Vec::new(),
-            now,
-            due,
-            works: 0,
-            has_extra: false,
-        })))
+        Self(Some(Box::new(Active { sink, block: Vec::new(), now, due, works: 0 })))
     }
 
     /// Whether it records.
@@ -67,15 +55,6 @@ impl Recorder {
     /// Notes the first entry.
     pub fn start(&mut self, entry: impl FnOnce() -> Entry<'static>) {
         self.note(entry);
-    }
-
-    /// [`Recovery::with_extra`], right after [`Recorder::start`].
-    pub fn with_extra(&mut self, recovery: Recovery, extra: ExtraConfig) -> Recovery {
-        if let Some(active) = &mut self.0 {
-            active.has_extra = true;
-            Record::Config(Box::new(extra.clone())).put(&mut active.block);
-        }
-        recovery.with_extra(extra)
     }
 
     /// [`Recovery::feed_piece`].
@@ -99,7 +78,7 @@ impl Recorder {
     ) -> Result<Engine, WalError> {
         self.begin(now);
         let engine = recovery.finish(now, out)?;
-        self.finish(&engine, out);
+        self.finish(out);
         Ok(engine)
     }
 
@@ -116,7 +95,7 @@ impl Recorder {
         let mut recorded = RecordedTurn { turn: engine.turn(now, out), recorder: self };
         inputs(&mut recorded);
         recorded.turn.finish();
-        self.finish(engine, out);
+        self.finish(out);
     }
 
     /// Takes a turn of a membership machine.
@@ -155,10 +134,10 @@ impl Recorder {
     }
 
     #[inline]
-    fn finish(&mut self, engine: &Engine, out: &mut Outputs) {
+    fn finish(&mut self, out: &mut Outputs) {
         if let Some(active) = &mut self.0 {
             number_work(out, &mut active.works);
-            Entry::Finished(Digest::of_turn(engine, out, active.has_extra)).put(&mut active.block);
+            Entry::Finished(Digest::of(out)).put(&mut active.block);
             self.end_block(false);
         }
     }
@@ -216,20 +195,6 @@ impl<'t> RecordedTurn<'t> {
     pub fn give(&mut self, input: &Input<'_>) {
         self.recorder.note(|| Entry::Input(input.clone()));
         input.give(&mut self.turn);
-    }
-
-    /// Gives a further input.
-    #[inline]
-    pub fn give_extra(&mut self, input: &ExtraInput) {
-        if let Some(active) = &mut self.recorder.0 {
-            Record::Input(input.clone()).put(&mut active.block);
-        }
-        input.give(&mut self.turn);
-    }
-
-    /// Gives [`ExtraInput::MemoryReport`].
-    pub fn memory_report(&mut self, report: &Report) {
-        self.give_extra(&ExtraInput::MemoryReport(Box::new(*report)));
     }
 
     /// [`Turn::work_done`].

@@ -3,18 +3,17 @@
 use std::sync::{Arc, mpsc};
 
 use driftless_core::budget::{Budget, Holder, Report};
-use driftless_core::config::EngineConfig;
-use driftless_core::extra::{ClientSettings, ExtraConfig, ExtraEvent};
+use driftless_core::config::{ClientSettings, EngineConfig};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{
-    ClientId, ClusterId, DiskOp, Engine, EngineId, Instant, NodeId, Now, Outputs, Recovery, Span,
-    VERSION, WallTime, Work, WorkDone,
+    ClientId, ClusterId, DiskOp, Engine, EngineId, Event, Instant, NodeId, Now, Outputs, Recovery,
+    Span, WallTime, Work, WorkDone,
 };
 use driftless_recording::{
-    Difference, EngineStart, Entry, ExtraInput, Input, Player, Produced, ReadError, Record,
-    RecordedTurn, Recorder, Sink, first_line, frame,
+    Difference, EngineStart, Entry, Input, Player, Produced, ReadError, RecordedTurn, Recorder,
+    Sink, first_line, frame,
 };
 
 const CLIENT: ClientId = ClientId(0);
@@ -40,20 +39,12 @@ struct Node {
     replies: String,
 }
 
-/// How a driver passes what the closed types have no place for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    /// As in release 0.3, and in format 1.
-    Former,
-    Extra,
-}
-
 impl Node {
     fn start() -> Self {
-        Self::start_in(Form::Extra)
+        Self::sharing_from(Some(1_000))
     }
 
-    fn start_in(form: Form) -> Self {
+    fn sharing_from(shares_from: Option<usize>) -> Self {
         let (sink, blocks) = mpsc::channel();
         let mut recorder = Recorder::new(Box::new(Memory(sink)));
         let mut config = EngineConfig::new(ClusterId(7), NodeId(1));
@@ -65,25 +56,12 @@ impl Node {
         let seed = Seed([3; 32]);
         let ring = Ring::found(&placement, vec![me.clone()], <_>::default());
         let now = Now { mono: Instant(1), wall: WallTime(1_800_000_000_000) };
-        let budget = Budget::default().with_share(Holder::Log, 7 << 20);
-        if form == Form::Former {
-            config.server.settings = vec![("slowlog-log-slower-than", "0".into())];
-        }
+        config.budget = Budget::default().with_share(Holder::Log, 7 << 20);
+        config.clients = Some(ClientSettings { slow_from_us: 0, ..ClientSettings::default() });
+        config.shares_from = shares_from;
         let start = EngineStart::new(now, &config, &placement, (&ring, &me), seed, &[]);
-        let start = if form == Form::Former { start.with_budget(budget) } else { start };
         recorder.start(|| Entry::Engine(Box::new(start)));
         let recovery = Recovery::new(config, &Arc::new(placement), seed, &[]).with_ring(ring, me);
-        let recovery = if form == Form::Former {
-            recovery.with_budget(budget)
-        } else {
-            let mut extra = ExtraConfig::default();
-            let mut clients = ClientSettings::default();
-            clients.slow_from_us = 0;
-            extra.budget = budget;
-            extra.clients = Some(clients);
-            extra.shares_from = Some(1_000);
-            recorder.with_extra(recovery, extra)
-        };
         let mut out = Outputs::default();
         let engine = recorder.finish_recovery(recovery, now, &mut out).unwrap();
         let (work, done, replies) = <_>::default();
@@ -232,82 +210,43 @@ fn the_store_does_not_notice_when_work_has_finished() {
     assert_eq!(replay(&file_of(&node.blocks())).unwrap().1, None);
 }
 
-/// A node that has got a memory report, and commands whose replies show all further inputs.
-fn reported_in(form: Form) -> Node {
-    let mut node = Node::start_in(form);
-    let mut report = Report::default();
-    report.evicted_clients = 77;
-    let bytes = bincode::serde::encode_to_vec(report, bincode::config::standard()).unwrap();
-    node.turn(|turn| match form {
-        Form::Former => turn.give(&Input::Handoff(EngineId(255), &bytes)),
-        Form::Extra => turn.give_extra(&ExtraInput::MemoryReport(Box::new(report))),
-    });
+#[test]
+fn a_replay_has_the_configuration_and_the_memory_reports_of_its_node() {
+    let mut node = Node::start();
+    let report = Report { evicted_clients: 77, ..Report::default() };
+    node.turn(|turn| turn.give(&Input::MemoryReport(Box::new(report))));
     for line in ["FLUSHALL", "SET key value", "SLOWLOG LEN", "CONFIG GET slowlog-l*", "INFO stats"]
     {
         node.send(CLIENT, line);
     }
-    node
-}
-
-#[test]
-fn a_recording_in_the_former_form_replays_to_the_same_state() {
-    let [former, extra] = [Form::Former, Form::Extra].map(|form| {
-        let node = reported_in(form);
-        let replies = node.replies.clone();
-        let mut file = file_of(&node.blocks());
-        if form == Form::Former {
-            file.splice(..first_line().len(), format!("driftless recording 1 {VERSION}\n").bytes());
-        }
-        let mut player = Player::open(file.as_slice()).unwrap().unwrap();
-        while player.next_time().unwrap().is_some() {
-            assert_eq!(player.step().unwrap().difference, None, "{form:?}");
-        }
-        let Produced::Engine(engine, _) = player.produced() else { panic!("it is an engine") };
-        let keys: Vec<_> = engine.partitions().map(|id| engine.view(id).unwrap().digest).collect();
-        (replies, keys, *engine.books().budget(), player.turns())
-    });
-    assert_eq!(former, extra);
+    let replies = &node.replies;
     let slow_log = "+OK\r\n+OK\r\n:2\r\n*2\r\n$23\r\nslowlog-log-slower-than\r\n$1\r\n0\r\n";
-    assert!(extra.0.starts_with(slow_log) && extra.0.contains("evicted_clients:77"), "{}", extra.0);
-    assert_eq!(extra.2.share(Holder::Log), 7 << 20);
-}
+    assert!(replies.starts_with(slow_log) && replies.contains("evicted_clients:77"), "{replies}");
 
-#[test]
-fn a_reader_of_entries_skips_the_further_records() {
-    let mut entries = 0;
-    let mut further = Vec::new();
-    let blocks = reported_in(Form::Extra).blocks();
-    for mut rest in blocks.iter().map(Vec::as_slice) {
-        while !rest.is_empty() {
-            match Record::take(&mut rest).unwrap() {
-                Record::Entry(Entry::Input(Input::Handoff(..))) => panic!("it has one engine"),
-                Record::Entry(_) => entries += 1,
-                other => further.push(other),
-            }
-        }
+    let file = file_of(&node.blocks());
+    let mut player = Player::open(file.as_slice()).unwrap().unwrap();
+    while player.next_time().unwrap().is_some() {
+        assert_eq!(player.step().unwrap().difference, None);
     }
-    assert!(matches!(further[..], [Record::Config(_), Record::Input(_)]), "{further:?}");
-    let count = |mut rest: &[u8]| std::iter::from_fn(|| Entry::take(&mut rest).ok()).count();
-    assert_eq!(blocks.iter().map(|block| count(block)).sum::<usize>(), entries);
+    let Produced::Engine(engine, _) = player.produced() else { panic!("it is an engine") };
+    assert_eq!(engine.books().budget().share(Holder::Log), 7 << 20);
 }
 
 #[test]
-fn a_further_event_lasts_a_turn_and_the_former_method_keeps_it() {
+fn a_flush_is_an_event_of_its_turn() {
     let mut node = Node::start();
     let bytes = b"FLUSHDB\r\n";
     node.turn(|turn| turn.give(&Input::Commands { client: CLIENT, offered: 9, sent: 9, bytes }));
-    let events = node.engine.extra_outputs().events.clone();
-    let [ExtraEvent::Flush(flush)] = &events[..] else { panic!("{events:?}") };
+    let events = &node.out.events;
+    assert!(matches!(&events[..], [Event::Flush(it)] if it.command == "flushdb"), "{events:?}");
     node.turn(|_| ());
-    assert_eq!(node.engine.extra_outputs().events, []);
-    assert_eq!(node.engine.take_flushes(), std::slice::from_ref(flush));
-    assert_eq!(node.engine.take_flushes(), []);
+    assert_eq!(node.out.events, []);
 }
 
 #[test]
 fn a_shared_message_has_the_same_bytes_and_counts_once_until_it_is_sent() {
-    let [former, extra] = [Form::Former, Form::Extra].map(|form| {
-        let mut node = Node::start_in(form);
+    let [copied, shared] = [None, Some(1_000)].map(|shares_from| {
+        let mut node = Node::sharing_from(shares_from);
         let mut held = Vec::new();
         let one = ClientId(1);
         let other = ClientId(2);
@@ -322,8 +261,8 @@ fn a_shared_message_has_the_same_bytes_and_counts_once_until_it_is_sent() {
         node.replies.clear();
         node.send(CLIENT, &format!("PUBLISH news {}", "x".repeat(5_000)));
         for client in [None, Some(one), Some(other), Some(CLIENT)] {
-            if let Some(client) = client.filter(|_| form == Form::Extra) {
-                node.turn(|turn| turn.give_extra(&ExtraInput::SharedSent(client, 1)));
+            if let Some(client) = client.filter(|_| shares_from.is_some()) {
+                node.turn(|turn| turn.give(&Input::SharedSent(client, 1)));
             }
             (0..60).for_each(|_| node.turn(|_| ()));
             held.push(node.engine.books().held(Holder::Output));
@@ -332,7 +271,7 @@ fn a_shared_message_has_the_same_bytes_and_counts_once_until_it_is_sent() {
         assert_eq!(replay(&file_of(&node.blocks())).unwrap().1, None);
         (replies, held)
     });
-    assert!(former.0 == extra.0 && extra.0.contains(":3\r\n>3\r\n$7\r\nmessage"), "{}", extra.0);
-    assert_eq!(extra.0.matches('x').count(), 3 * 5_000);
-    assert_eq!((former.1, extra.1), (vec![0; 4], vec![5_019, 5_019, 5_019, 0]));
+    assert!(copied.0 == shared.0 && shared.0.contains(":3\r\n>3\r\n$7\r\nmessage"), "{}", shared.0);
+    assert_eq!(shared.0.matches('x').count(), 3 * 5_000);
+    assert_eq!((copied.1, shared.1), (vec![0; 4], vec![5_019, 5_019, 5_019, 0]));
 }

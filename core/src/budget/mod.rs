@@ -1,7 +1,7 @@
 //! The memory of a node, split into a share for each holder.
 //!
 //! The driver derives a [`Budget`] from the memory of its process, and gives each engine its part
-//! with [`crate::Recovery::with_budget`]. Each holder counts its own bytes, keeps them within its
+//! in [`EngineConfig::budget`](crate::config::EngineConfig::budget). Each holder counts its own bytes, keeps them within its
 //! share, and notes the sum in the [`Books`].
 //!
 //! **Invariant: the shares add up to less than the process may use, and no holder exceeds its share

@@ -5,7 +5,6 @@ use super::{Budget, Held};
 /// What all engines and the driver of a node hold. No decision depends on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
 pub struct Report {
     /// The shares of the node.
     pub budget: Budget,

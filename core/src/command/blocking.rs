@@ -17,7 +17,7 @@ use crate::command::spec::category::{LIST, SORTEDSET};
 use crate::command::spec::flag::{BLOCKING, DENYOOM, FAST, NOSCRIPT, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::resp::{Args, Reply, Value};
-use crate::store::{Edit, Kind};
+use crate::store::{Edit, Type};
 use crate::time::Span;
 
 const POP: u32 = RW | ACCESS | DELETE;
@@ -161,11 +161,11 @@ impl Spec {
 }
 
 /// The type of the elements that a command waits for.
-pub fn awaited_kind(spec: &Spec) -> Kind {
+pub fn awaited_kind(spec: &Spec) -> Type {
     match spec.categories {
-        LIST => Kind::List,
-        SORTEDSET => Kind::SortedSet,
-        _ => Kind::Stream,
+        LIST => Type::List,
+        SORTEDSET => Type::SortedSet,
+        _ => Type::Stream,
     }
 }
 
@@ -276,12 +276,12 @@ fn pop_element<'a>(args: &Args<'a>, end: End, apply: Apply<'_>, reply: &mut Repl
     parse_timeout(args.at(last))?;
     let mut keys = apply.keys()?;
     for name in args.iter().take(last).skip(1) {
-        if let Some(list) = keys.items(name, Kind::List)? {
+        if let Some(list) = keys.items(name, Type::List)? {
             end.claim(1, list, &keys)?;
             reply.array(2);
             reply.bulk(name);
             let pop = |list: &mut Edit<'_>| end.pop(None, list, reply);
-            keys.edit_as(end.popped(), name, Kind::List, pop)?;
+            keys.edit_as(end.popped(), name, Type::List, pop)?;
             return Ok(());
         }
     }
@@ -314,7 +314,7 @@ fn pop_member<'a>(
     parse_timeout(args.at(last))?;
     let mut keys = apply.keys()?;
     for name in args.iter().take(last).skip(1) {
-        if keys.items(name, Kind::SortedSet)?.is_some() {
+        if keys.items(name, Type::SortedSet)?.is_some() {
             return pop::pop_one(&mut keys, name, end, reply);
         }
     }

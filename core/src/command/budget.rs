@@ -20,7 +20,7 @@ use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::Transaction;
 use crate::resp::Args;
-use crate::store::{Collection, Kind, Store, Version};
+use crate::store::{Collection, Store, Type, Version};
 use crate::time::WallTime;
 
 /// Bytes that an element claims besides its own, for its place in a page or an answer.
@@ -192,7 +192,7 @@ impl Keys<'_> {
     /// A new set or sorted set, in no key yet. It takes items until the budget is used up.
     pub(super) fn collect(
         &self,
-        kind: Kind,
+        kind: Type,
         mut items: impl Iterator<Item: AsRef<[u8]>>,
     ) -> Result<Collection, Stop<'static>> {
         let mut done = Ok(());

@@ -8,7 +8,7 @@
 
 use crate::command::run::Keys;
 use crate::ids::Key;
-use crate::store::{Collection, EventClass, Kind};
+use crate::store::{Collection, EventClass, Type};
 use crate::time::WallTime;
 
 impl Keys<'_> {
@@ -33,7 +33,7 @@ impl Keys<'_> {
         }
         self.note_creation(key, false);
         let value_type = with.items().value_type();
-        self.store.note_event_of(value_type, self.spec.event, key, self.applying.version);
+        self.store.note_event(value_type.into(), self.spec.event, key, self.applying.version);
     }
 
     /// A key is about to get a value. `anew`: Redis removes the old value first.
@@ -60,7 +60,7 @@ impl Keys<'_> {
 
     /// A collection has changed.
     #[cold]
-    pub(super) fn note_edit(&mut self, event: &'static str, key: Key<'_>, kind: Kind, new: bool) {
+    pub(super) fn note_edit(&mut self, event: &'static str, key: Key<'_>, kind: Type, new: bool) {
         if new {
             self.note(EventClass::New, "new", key);
         }

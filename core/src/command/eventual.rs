@@ -47,6 +47,10 @@ pub enum Reason {
     Accumulates,
     /// It runs a script.
     Decides,
+    /// It reads or changes a JSON document.
+    Nests,
+    /// It defines or queries a search index.
+    Searches,
 }
 
 impl Reason {
@@ -61,6 +65,8 @@ impl Reason {
             Self::Numbers => "two nodes could give entries the same id",
             Self::Accumulates => "a merge would lose the bits that other nodes have set",
             Self::Decides => "a script decides by values that other nodes may change meanwhile",
+            Self::Nests => "JSON documents cannot be merged",
+            Self::Searches => "a query could miss a write",
         }
     }
 }
@@ -115,13 +121,6 @@ pub(crate) fn rewrites(spec: &Spec, args: &Args<'_>) -> bool {
 pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmergeable> {
     let name = spec.name;
     match spec.merging_of(args) {
-        // `Reason` is closed, so it has no variant for them.
-        Merging::Refused(_) if spec.is_of_documents() => {
-            Some(Unmergeable { name, option: None, reason: "JSON documents cannot be merged" })
-        }
-        Merging::Refused(_) if spec.is_of_search() => {
-            Some(Unmergeable { name, option: None, reason: "a query could miss a write" })
-        }
         Merging::Refused(reason) => Some(Unmergeable { name, option: None, reason: reason.text() }),
         Merging::RefusedWith(option, reason) => {
             Some(Unmergeable { name, option: Some(option), reason: reason.text() })

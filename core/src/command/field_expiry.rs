@@ -14,7 +14,7 @@ use crate::command::spec::flag::{FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, Spec, TAKE};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Field, Kind};
+use crate::store::{Field, Type};
 use crate::time::WallTime;
 
 /// A command of the HEXPIRE family.
@@ -176,7 +176,7 @@ fn expire<'a>(args: &Args<'a>, unit: Unit, apply: Apply<'_>, reply: &mut Reply<'
     }
     let event = if deadline <= now { "hdel" } else { keys.spec.event };
     let mut item = Vec::new();
-    let answers: Vec<_> = keys.edit_as(event, args.at(1), Kind::Hash, |hash| {
+    let answers: Vec<_> = keys.edit_as(event, args.at(1), Type::Hash, |hash| {
         let set = |name| match find(hash, name, now) {
             None => NO_FIELD,
             Some(old) if !conditions.allow(old.expires_at, deadline) => 0,
@@ -203,7 +203,7 @@ fn hpersist<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Don
     let mut keys = apply.keys()?;
     let now = keys.now();
     let mut item = Vec::new();
-    let answers: Vec<_> = keys.edit(args.at(1), Kind::Hash, |hash| {
+    let answers: Vec<_> = keys.edit(args.at(1), Type::Hash, |hash| {
         let persist = |name| match find(hash, name, now) {
             None => NO_FIELD,
             Some(old) if old.expires_at.is_none() => NO_DEADLINE,
@@ -228,7 +228,7 @@ fn put_deadlines<'a>(
     number: impl Fn(WallTime) -> u64,
 ) -> Done<'a> {
     let names = fields(args, 2, texts::NUMFIELDS_POSITIVE)?;
-    let hash = view.look_items(args.at(1), Kind::Hash)?;
+    let hash = view.look_items(args.at(1), Type::Hash)?;
     let answer = |name| {
         let deadline = look(view, hash, name)?.map(|field| field.expires_at);
         Ok(match deadline {

@@ -18,7 +18,7 @@ use crate::command::strings::{EXPIRATION, STEP_BYTES};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{EventClass, Field, Kind};
+use crate::store::{EventClass, Field, Type};
 use crate::time::WallTime;
 
 /// The rows, by name.
@@ -194,7 +194,7 @@ fn merging_of_hsetex(args: &Args<'_>) -> Merging {
 fn hgetdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let mut keys = apply.keys()?;
     // Redis looks at the type first.
-    keys.items(args.at(1), Kind::Hash)?;
+    keys.items(args.at(1), Type::Hash)?;
     let names: Vec<_> = fields(args, 2, texts::NUMFIELDS_POSITIVE)?.collect();
     get(args.at(1), &names, Expiration::Set(End::At(0)), &mut keys, reply)
 }
@@ -203,7 +203,7 @@ fn hgetdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
 /// field [field ...].
 fn hgetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let mut keys = apply.keys()?;
-    keys.items(args.at(1), Kind::Hash)?;
+    keys.items(args.at(1), Type::Hash)?;
     let Options { fields, expiration, .. } = Options::parse(args, false)?;
     let names: Vec<_> = fields.map(|at| args.at(at)).collect();
     get(args.at(1), &names, expiration.unwrap_or(Expiration::Keep), &mut keys, reply)
@@ -218,7 +218,7 @@ fn get(
     reply: &mut Reply<'_>,
 ) -> Done<'static> {
     let now = keys.now();
-    let items = keys.items(name, Kind::Hash)?;
+    let items = keys.items(name, Type::Hash)?;
     let deadline = expiration.deadline(now)?;
     let found = names.iter().filter_map(|name| items?.get(name)).map(Field::of);
     let bytes: usize = found.map(|field| field.value.len() + ELEMENT_BYTES).sum();
@@ -227,7 +227,7 @@ fn get(
     let removes = deadline.is_some_and(|at| at <= now);
     let event = if removes { "hdel" } else { deadline.map_or("hpersist", |_| "hexpire") };
     reply.array(names.len());
-    keys.edit_as(event, name, Kind::Hash, |hash| {
+    keys.edit_as(event, name, Type::Hash, |hash| {
         let mut item = Vec::new();
         for name in names {
             let field = find(hash, name, now);
@@ -259,7 +259,7 @@ fn hsetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     let expiration = expiration.unwrap_or(Expiration::Remove);
     let deadline = expiration.deadline(now)?;
     let future = deadline.filter(|at| *at > now);
-    let sets = keys.edit(name, Kind::Hash, |hash| {
+    let sets = keys.edit(name, Type::Hash, |hash| {
         let fails = |wanted| pairs().any(|(name, _)| find(hash, name, now).is_some() != wanted);
         if must_exist.is_some_and(fails) {
             return false;
@@ -276,7 +276,7 @@ fn hsetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     if sets && future.is_some() {
         keys.note(EventClass::Hash, "hexpire", keys.key(name));
     } else if sets && deadline.is_some() {
-        keys.edit_as("hdel", name, Kind::Hash, |hash| {
+        keys.edit_as("hdel", name, Type::Hash, |hash| {
             pairs().for_each(|(name, _)| _ = hash.remove(name));
         })?;
     }

@@ -15,7 +15,7 @@ use crate::command::spec::{Argument, CHANGE, EDIT, KEY, KeySpec, ONLY_KEY, Spec,
 use crate::command::texts;
 use crate::config::planted;
 use crate::resp::{Args, Proto, Reply};
-use crate::store::{Edit, Field, Items, Kind};
+use crate::store::{Edit, Field, Items, Type};
 use crate::time::WallTime;
 
 /// A command on hashes.
@@ -178,7 +178,7 @@ pub(super) fn put(hash: &mut Edit<'_>, field: Field<'_>, item: &mut Vec<u8>) {
 fn hdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let mut keys = apply.keys()?;
     let now = keys.now();
-    let removed = keys.edit(args.at(1), Kind::Hash, |hash| {
+    let removed = keys.edit(args.at(1), Type::Hash, |hash| {
         let removed = args.iter().skip(2).filter(|name| {
             let exists = find(hash, name, now).is_some();
             // A field that has ended goes as well, and does not count.
@@ -213,7 +213,7 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>) -> Result<i64, Stop<'a>> {
     let mut keys = apply.keys()?;
     let now = keys.now();
     let bug = keys.applying.bug;
-    let added = keys.edit(args.at(1), Kind::Hash, |hash| {
+    let added = keys.edit(args.at(1), Type::Hash, |hash| {
         let mut added = 0;
         let mut item = hash.buffer();
         for at in (2..args.len()).step_by(2) {
@@ -241,7 +241,7 @@ fn hsetnx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     let value = args.at(3);
     let mut keys = apply.keys()?;
     let now = keys.now();
-    let sets = keys.edit(args.at(1), Kind::Hash, |hash| {
+    let sets = keys.edit(args.at(1), Type::Hash, |hash| {
         let sets = find(hash, name, now).is_none();
         if sets {
             put(hash, Field { name, value, expires_at: None }, &mut Vec::new());
@@ -287,7 +287,7 @@ fn change(
 ) -> Result<String, Stop<'static>> {
     let name = args.at(2);
     let now = keys.now();
-    let sum = keys.edit(args.at(1), Kind::Hash, |hash| {
+    let sum = keys.edit(args.at(1), Type::Hash, |hash| {
         let old = find(hash, name, now);
         let expires_at = old.and_then(|old| old.expires_at);
         let sum = sum(old.map_or(&b"0"[..], |old| old.value))?;
@@ -310,7 +310,7 @@ pub(super) fn look<'s>(
 
 /// The field that argument 2 names.
 fn look_one<'s>(args: &Args<'_>, view: &View<'s>) -> Result<Option<Field<'s>>, Stop<'static>> {
-    look(view, view.look_items(args.at(1), Kind::Hash)?, args.at(2))
+    look(view, view.look_items(args.at(1), Type::Hash)?, args.at(2))
 }
 
 /// HEXISTS key field.
@@ -333,7 +333,7 @@ fn hstrlen<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
 
 /// HMGET key field [field ...].
 fn hmget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let hash = view.look_items(args.at(1), Kind::Hash)?;
+    let hash = view.look_items(args.at(1), Type::Hash)?;
     let fields = args.iter().skip(2).map(|name| look(view, hash, name));
     let fields = fields.collect::<Result<Vec<_>, _>>()?;
     reply.array(fields.len());
@@ -359,7 +359,7 @@ struct Whole<'s> {
 
 impl<'s> Whole<'s> {
     fn look(args: &Args<'_>, view: &View<'s>) -> Result<Self, Stop<'static>> {
-        let items = view.look_items(args.at(1), Kind::Hash)?;
+        let items = view.look_items(args.at(1), Type::Hash)?;
         let now = view.reading.log;
         let clock = view.reading.clock;
         let ended = items.map_or(0, |items| items.len_ended(now));
@@ -490,5 +490,5 @@ fn hscan<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a
         reply.bulk(field.value);
         2
     };
-    scan_items(args, view, Kind::Hash, |item| Field::of(item).name, put, reply)
+    scan_items(args, view, Type::Hash, |item| Field::of(item).name, put, reply)
 }

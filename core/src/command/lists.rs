@@ -14,7 +14,7 @@ use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, ONLY_KEY, Places, Spec, TAKE};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Edit, EventClass, Items, Kind};
+use crate::store::{Edit, EventClass, Items, Type};
 
 /// A command on lists.
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
@@ -269,7 +269,7 @@ fn ranks_between(start: i64, stop: i64, len: usize) -> Range<usize> {
 
 /// LINDEX key index.
 fn lindex<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let element = match view.look_items(args.at(1), Kind::List)? {
+    let element = match view.look_items(args.at(1), Type::List)? {
         Some(list) => rank_at(integer(args.at(2))?, list.len()).and_then(|rank| list.at(rank)),
         // Redis does not read the index either.
         None => None,
@@ -291,7 +291,7 @@ fn linsert<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
         return Err(texts::SYNTAX.into());
     }
     let mut keys = apply.keys()?;
-    let Some(list) = keys.items(name, Kind::List)? else {
+    let Some(list) = keys.items(name, Type::List)? else {
         reply.integer(0);
         return Ok(());
     };
@@ -301,14 +301,14 @@ fn linsert<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
         reply.integer(-1);
         return Ok(());
     };
-    keys.edit(name, Kind::List, |list| list.insert_at(rank + usize::from(after), args.at(4)))?;
+    keys.edit(name, Type::List, |list| list.insert_at(rank + usize::from(after), args.at(4)))?;
     reply.integer(length(len + 1));
     Ok(())
 }
 
 /// LLEN key.
 fn llen<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let list = view.look_items(args.at(1), Kind::List)?;
+    let list = view.look_items(args.at(1), Type::List)?;
     reply.integer(length(list.map_or(0, Items::len)));
     Ok(())
 }
@@ -334,20 +334,20 @@ pub(super) fn move_element<'a>(
 ) -> Done<'a> {
     let source = args.at(1);
     let destination = args.at(2);
-    let Some(list) = keys.items(source, Kind::List)? else {
+    let Some(list) = keys.items(source, Type::List)? else {
         reply.null();
         return Ok(());
     };
     let rank = if from == End::Left { 0 } else { list.len() - 1 };
-    keys.items(destination, Kind::List)?;
+    keys.items(destination, Type::List)?;
     from.claim(1, list, &keys)?;
     let element = list.at(rank).expect("a list has an element").to_vec();
     if source == destination {
         keys.note(EventClass::List, to.pushed(), keys.key(destination));
     } else {
-        keys.edit_as(to.pushed(), destination, Kind::List, |list| to.push(&element, list))?;
+        keys.edit_as(to.pushed(), destination, Type::List, |list| to.push(&element, list))?;
     }
-    keys.edit_as(from.popped(), source, Kind::List, |list| {
+    keys.edit_as(from.popped(), source, Type::List, |list| {
         list.remove_at(rank..rank + 1);
         // One edit, so that a list of one element does not lose its deadline.
         if source == destination {
@@ -376,13 +376,13 @@ pub(super) fn pop_from_first<'a>(
     check()?;
     let mut keys = apply.keys()?;
     for name in names.iter() {
-        if let Some(list) = keys.items(name, Kind::List)? {
+        if let Some(list) = keys.items(name, Type::List)? {
             keys.afford(count.min(list.len()))?;
             end.claim(count, list, &keys)?;
             reply.array(2);
             reply.bulk(name);
             let pop = |list: &mut Edit<'_>| end.pop(Some(count), list, reply);
-            keys.edit_as(end.popped(), name, Kind::List, pop)?;
+            keys.edit_as(end.popped(), name, Type::List, pop)?;
             return Ok(());
         }
     }
@@ -409,14 +409,14 @@ fn pop<'a>(args: &Args<'a>, end: End, apply: Apply<'_>, reply: &mut Reply<'_>) -
         None => None,
     };
     let mut keys = apply.keys()?;
-    match (keys.items(args.at(1), Kind::List)?, count) {
+    match (keys.items(args.at(1), Type::List)?, count) {
         (None, None) => reply.null(),
         (None, Some(_)) => reply.null_array(),
         (Some(_), Some(0)) => reply.array(0),
         (Some(list), _) => {
             keys.afford(count.unwrap_or(1).min(list.len()))?;
             end.claim(count.unwrap_or(1), list, &keys)?;
-            keys.edit(args.at(1), Kind::List, |list| end.pop(count, list, reply))?;
+            keys.edit(args.at(1), Type::List, |list| end.pop(count, list, reply))?;
         }
     }
     Ok(())
@@ -443,7 +443,7 @@ fn rpushx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
 }
 
 fn push<'a>(args: &Args<'a>, end: End, mut keys: Keys<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let len = keys.edit(args.at(1), Kind::List, |list| {
+    let len = keys.edit(args.at(1), Type::List, |list| {
         args.iter().skip(2).for_each(|element| end.push(element, list));
         list.items().len()
     })?;
@@ -452,7 +452,7 @@ fn push<'a>(args: &Args<'a>, end: End, mut keys: Keys<'_>, reply: &mut Reply<'_>
 }
 
 fn push_more<'a>(args: &Args<'a>, end: End, keys: Keys<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    if keys.items(args.at(1), Kind::List)?.is_some() {
+    if keys.items(args.at(1), Type::List)?.is_some() {
         return push(args, end, keys, reply);
     }
     reply.integer(0);
@@ -463,7 +463,7 @@ fn push_more<'a>(args: &Args<'a>, end: End, keys: Keys<'_>, reply: &mut Reply<'_
 fn lrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let start = integer(args.at(2))?;
     let stop = integer(args.at(3))?;
-    let Some(list) = view.look_items(args.at(1), Kind::List)? else {
+    let Some(list) = view.look_items(args.at(1), Type::List)? else {
         reply.array(0);
         return Ok(());
     };
@@ -478,10 +478,10 @@ fn lrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 fn lset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let name = args.at(1);
     let mut keys = apply.keys()?;
-    let list = keys.items(name, Kind::List)?.ok_or(texts::NO_SUCH_KEY)?;
+    let list = keys.items(name, Type::List)?.ok_or(texts::NO_SUCH_KEY)?;
     // Redis reads the index after it has found the list.
     let rank = rank_at(integer(args.at(2))?, list.len()).ok_or("ERR index out of range")?;
-    keys.edit(name, Kind::List, |list| list.replace_at(rank, args.at(3)))?;
+    keys.edit(name, Type::List, |list| list.replace_at(rank, args.at(3)))?;
     reply.ok();
     Ok(())
 }
@@ -492,7 +492,7 @@ fn ltrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     let start = integer(args.at(2))?;
     let stop = integer(args.at(3))?;
     let mut keys = apply.keys()?;
-    if let Some(list) = keys.items(name, Kind::List)? {
+    if let Some(list) = keys.items(name, Type::List)? {
         let len = list.len();
         let kept = ranks_between(start, stop, len);
         keys.afford(len - kept.len())?;
@@ -502,7 +502,7 @@ fn ltrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
         if kept.is_empty() {
             keys.remove(name);
         } else if kept.len() < len {
-            keys.edit(name, Kind::List, |list| {
+            keys.edit(name, Type::List, |list| {
                 list.remove_at(kept.end..len);
                 list.remove_at(0..kept.start);
             })?;

@@ -9,61 +9,6 @@ use crate::command::connection::{NO_SUCH_CLIENT, merge_info, merge_roles, spikes
 use crate::command::scope::Merge;
 use crate::resp::{Items, Reply, Value, decode};
 
-/// The open successor of [`Merge`], which programs may match in full.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MergeRule {
-    Basic(Merge),
-    /// The offsets of all engines are added (ROLE).
-    Roles,
-    /// Each part has the number of clients that it has reached, and then the nodes that it has
-    /// missed (CLIENT KILL and UNBLOCK on all nodes).
-    Reached {
-        /// Whether the answer is OK instead of a count.
-        by_address: bool,
-        /// Whether the cluster has the feature level at which nodes ask each other.
-        is_upgraded: bool,
-    },
-    /// Each partition answers DBSIZE and then RANDOMKEY. This random number picks one of the keys,
-    /// by the sizes.
-    Drawn(u64),
-}
-
-impl From<Merge> for MergeRule {
-    fn from(merge: Merge) -> Self {
-        Self::Basic(merge)
-    }
-}
-
-impl MergeRule {
-    /// See [`merge`].
-    pub(crate) fn apply(
-        self,
-        parts: &[&[u8]],
-        order: impl Iterator<Item = usize>,
-        reply: &mut Reply<'_>,
-    ) -> Result<(), Malformed> {
-        match self {
-            Self::Basic(how) => merge(how, parts, order, reply),
-            Self::Roles => {
-                if let Some(values) = values_of(parts, reply)? {
-                    merge_roles(&arrays(values)?, reply);
-                }
-                Ok(())
-            }
-            Self::Reached { by_address, is_upgraded } => {
-                let Some(values) = values_of(parts, reply)? else { return Ok(()) };
-                reached(arrays(values)?, by_address, is_upgraded, reply)
-            }
-            Self::Drawn(chance) => {
-                if let Some(values) = values_of(parts, reply)? {
-                    drawn(&values, chance, reply);
-                }
-                Ok(())
-            }
-        }
-    }
-}
-
 /// Merges `parts`: the encoded answers of the partitions, in the protocol version of `reply`.
 /// `order` has the part of each key (only [`Merge::ByKey`] needs it). If a part failed, its error
 /// is the answer. `Err`: the parts are no answers to the command, and nothing is written.
@@ -101,6 +46,17 @@ pub fn merge(
         Merge::AllHave => all_have(arrays(values)?, reply),
         Merge::First | Merge::AnyOk => {
             reply.raw(parts.first().ok_or(Malformed)?);
+            Ok(())
+        }
+        Merge::Roles => {
+            merge_roles(&arrays(values)?, reply);
+            Ok(())
+        }
+        Merge::Reached { by_address, is_upgraded } => {
+            reached(arrays(values)?, by_address, is_upgraded, reply)
+        }
+        Merge::Drawn(chance) => {
+            drawn(&values, chance, reply);
             Ok(())
         }
         Merge::Killed => killed(&values, reply),
@@ -358,8 +314,8 @@ mod tests {
         let check = |by_address, parts: [&str; 2], expected: &str| {
             let mut bytes = Vec::new();
             let mut reply = Reply::new(&mut bytes, Proto::Resp2);
-            let rule = MergeRule::Reached { by_address, is_upgraded: true };
-            assert_eq!(rule.apply(&parts.map(str::as_bytes), 0..0, &mut reply), Ok(()));
+            let rule = Merge::Reached { by_address, is_upgraded: true };
+            assert_eq!(merge(rule, &parts.map(str::as_bytes), 0..0, &mut reply), Ok(()));
             assert_eq!(String::from_utf8_lossy(&bytes).trim_end(), expected);
         };
         let [none, two] = ["*1\r\n:0\r\n", "*1\r\n:2\r\n"];

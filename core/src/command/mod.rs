@@ -120,7 +120,6 @@ pub(crate) use likeness::Likeness;
 pub(crate) use long::{Identity, can_run_later, reply_bound};
 pub use long::{LongCommand, LongResult, keys_of};
 pub(crate) use long_call::{Detour, LongCall};
-pub(crate) use merge::MergeRule;
 pub use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::bytes::{Reader, put_short};
 use crate::command::run::Keys;
 use crate::ids::{Key, Keyspace};
-use crate::store::{Edit, Edited, Kind};
+use crate::store::{Edit, Edited, Type};
 
 /// What a write has touched. The store has the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,7 +126,7 @@ impl Keys<'_> {
     pub(super) fn edit_with_notes(
         &mut self,
         key: Key<'_>,
-        kind: Kind,
+        kind: Type,
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) -> Edited {
         let notes = self.notes.as_mut().expect("the write runs with notes");

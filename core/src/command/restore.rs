@@ -23,7 +23,7 @@ use crate::command::types::ModuleType;
 use crate::rdb::{self, HashField, ModuleId, Payload, Piece, Sink, Source};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Collection, Edit, EventClass, Field, Kind, Score, StreamEdit, Type};
+use crate::store::{Collection, Edit, EventClass, Field, Score, StreamEdit, Type};
 use crate::time::WallTime;
 
 /// The rows, by name.
@@ -192,7 +192,7 @@ impl Restored {
         payload.read(&mut survey)?;
         // Redis refuses an empty collection too.
         let kind = survey.kind.ok_or(Malformed)?;
-        if kind == Kind::String {
+        if kind == Type::String {
             let mut string = Copied(Vec::new());
             payload.read(&mut string)?;
             return Ok(Self::String(string.0));
@@ -203,7 +203,7 @@ impl Restored {
         let (form, _) = payload.body()?;
         let collection = keys.store.collect(kind, |new| {
             done = match kind {
-                Kind::Stream => payload.read(&mut StreamFilling::new(
+                Type::Stream => payload.read(&mut StreamFilling::new(
                     StreamEdit::new(new),
                     skew,
                     form,
@@ -263,7 +263,7 @@ impl Restored {
 /// those of its payload.
 struct Survey<'k, 's> {
     keys: &'k Keys<'s>,
-    kind: Option<Kind>,
+    kind: Option<Type>,
 }
 
 impl Survey<'_, '_> {
@@ -280,22 +280,22 @@ impl Sink for Survey<'_, '_> {
             Piece::String(string) if string.len() > STRING_MOST => {
                 return Err(Refused(texts::TOO_LONG.into()));
             }
-            Piece::String(_) => Kind::String,
-            Piece::Element(_) => Kind::List,
-            Piece::Member(_) => Kind::Set,
-            Piece::Scored(..) => Kind::SortedSet,
-            Piece::Field(_) => Kind::Hash,
+            Piece::String(_) => Type::String,
+            Piece::Element(_) => Type::List,
+            Piece::Member(_) => Type::Set,
+            Piece::Scored(..) => Type::SortedSet,
+            Piece::Field(_) => Type::Hash,
             Piece::Entry(_, fields) => {
                 // A payload has the names once for many entries. The store may repeat them.
                 let names = fields.pairs().map(|[name, _]| name.len() + ELEMENT_BYTES).sum();
                 self.claim(items_for(names), names)?;
-                Kind::Stream
+                Type::Stream
             }
             Piece::Stream(_)
             | Piece::ConsumerGroup(_)
             | Piece::Consumer(_)
             | Piece::Pending(_)
-            | Piece::Released(_) => Kind::Stream,
+            | Piece::Released(_) => Type::Stream,
         });
         self.claim(1, ELEMENT_BYTES)
     }

@@ -15,7 +15,7 @@ use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply, Size};
 use crate::store::{
-    Collection, Edit, Edited, EventClass, Items, Kind, Store, Text, Value, Version, WrongType,
+    Collection, Edit, Edited, EventClass, Items, Store, Text, Type, Value, Version, WrongType,
 };
 use crate::time::WallTime;
 
@@ -283,7 +283,7 @@ impl Keys<'_> {
     }
 
     /// The collection of a key that has not ended.
-    pub(super) fn items(&self, name: &[u8], kind: Kind) -> Result<Option<Items<'_>>, WrongType> {
+    pub(super) fn items(&self, name: &[u8], kind: Type) -> Result<Option<Items<'_>>, WrongType> {
         self.get(name).map(|value| value.items(kind)).transpose()
     }
 
@@ -291,7 +291,7 @@ impl Keys<'_> {
     pub(super) fn edit<R>(
         &mut self,
         name: &[u8],
-        kind: Kind,
+        kind: Type,
         edit: impl FnOnce(&mut Edit<'_>) -> R,
     ) -> Result<R, WrongType> {
         self.edit_as(self.spec.event, name, kind, edit)
@@ -302,7 +302,7 @@ impl Keys<'_> {
         &mut self,
         event: &'static str,
         name: &[u8],
-        kind: Kind,
+        kind: Type,
         edit: impl FnOnce(&mut Edit<'_>) -> R,
     ) -> Result<R, WrongType> {
         let key = self.key(name);
@@ -429,7 +429,7 @@ impl<'s> View<'s> {
     pub(super) fn look_items(
         &self,
         name: &[u8],
-        kind: Kind,
+        kind: Type,
     ) -> Result<Option<Items<'s>>, Stop<'static>> {
         match self.look(name)? {
             Some(value) => Ok(Some(value.items(kind)?)),
@@ -485,7 +485,7 @@ impl Reading<'_> {
         let values = keys.into_iter().filter(|_| self.log < self.clock);
         for value in values.filter_map(|key| store.get(key)) {
             if self.sees(value)?
-                && let Ok(hash) = value.items(Kind::Hash)
+                && let Ok(hash) = value.items(Type::Hash)
                 && hash.len_ended(self.clock) > hash.len_ended(self.log)
             {
                 return Err(Stop::Overdue);

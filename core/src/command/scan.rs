@@ -15,7 +15,7 @@ use crate::command::spec::{Argument, KEY, Spec};
 use crate::command::texts;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
-use crate::store::{Content, Field, Grain, Kind, Store, Type, Value};
+use crate::store::{Content, Field, Grain, Store, Type, Value};
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -277,7 +277,7 @@ pub(crate) fn put_step(
 pub(super) fn scan_items<'a>(
     args: &Args<'a>,
     view: &View<'_>,
-    kind: Kind,
+    kind: Type,
     name: impl Fn(&[u8]) -> &[u8],
     mut put: impl FnMut(&[u8], &mut Reply<'_>) -> usize,
     reply: &mut Reply<'_>,
@@ -292,7 +292,7 @@ pub(super) fn scan_items<'a>(
     let mut filter = Filter { pattern: None, count: SCAN_COUNT };
     let mut only_names = false;
     filter.parse(args, 3, |option, _| {
-        only_names = kind == Kind::Hash && option.eq_ignore_ascii_case(b"NOVALUES");
+        only_names = kind == Type::Hash && option.eq_ignore_ascii_case(b"NOVALUES");
         if only_names { Ok(1) } else { Err(refusal_of(option)) }
     })?;
     let mut count = 0;
@@ -301,7 +301,7 @@ pub(super) fn scan_items<'a>(
         if filter.pattern.is_some_and(|glob| !glob::matches(glob, name(item), false)) {
             return;
         }
-        let ends_at = (kind == Kind::Hash).then(|| Field::of(item).expires_at).flatten();
+        let ends_at = (kind == Type::Hash).then(|| Field::of(item).expires_at).flatten();
         match view.reading.sees_until(ends_at) {
             Ok(true) if only_names => {
                 elements.bulk(name(item));

@@ -72,4 +72,17 @@ pub enum Merge {
     AllHave,
     /// OK, if any part says OK. Otherwise the error that says most (SCRIPT KILL).
     AnyOk,
+    /// The offsets of all engines are added (ROLE).
+    Roles,
+    /// Each part has the number of clients that it has reached, and then the nodes that it has
+    /// missed (CLIENT KILL and UNBLOCK on all nodes).
+    Reached {
+        /// Whether the answer is OK instead of a count.
+        by_address: bool,
+        /// Whether the cluster has the feature level at which nodes ask each other.
+        is_upgraded: bool,
+    },
+    /// Each partition answers DBSIZE and then RANDOMKEY. This random number picks one of the keys,
+    /// by the sizes.
+    Drawn(u64),
 }

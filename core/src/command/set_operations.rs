@@ -12,7 +12,7 @@ use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Item, Items, Kind};
+use crate::store::{Item, Items, Type};
 
 /// The sets to combine.
 const SOURCES: &[KeySpec] = &[KeySpec::rest(1, 1, RO | ACCESS)];
@@ -151,7 +151,7 @@ fn sunion<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 }
 
 fn show<'a>(combine: Combine, args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let sets = sources(args, 1).map(|name| view.look_items(name, Kind::Set));
+    let sets = sources(args, 1).map(|name| view.look_items(name, Type::Set));
     let sets = sets.collect::<Result<Vec<_>, _>>()?;
     view.afford(steps_of(&sets))?;
     let members = combine(sets);
@@ -186,11 +186,11 @@ fn store<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     let mut keys = apply.keys()?;
-    let sets = sources(args, 2).map(|name| keys.items(name, Kind::Set));
+    let sets = sources(args, 2).map(|name| keys.items(name, Type::Set));
     let sets = sets.collect::<Result<Vec<_>, _>>()?;
     keys.afford(steps_of(&sets))?;
     let members = combine(sets);
-    let result = keys.collect(Kind::Set, members.into_iter())?;
+    let result = keys.collect(Type::Set, members.into_iter())?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
 }
@@ -209,7 +209,7 @@ fn sintercard<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Do
         limit = natural(value.ok_or(texts::SYNTAX)?).ok_or("ERR LIMIT can't be negative")?;
         at += 2;
     }
-    let sets = args.iter().skip(2).take(count).map(|name| view.look_items(name, Kind::Set));
+    let sets = args.iter().skip(2).take(count).map(|name| view.look_items(name, Type::Set));
     let sets = sets.collect::<Result<Vec<_>, _>>()?;
     view.afford(steps_of(&sets))?;
     let members = common(sets);

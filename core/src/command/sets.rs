@@ -15,7 +15,7 @@ use crate::command::spec::{Argument, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
 use crate::command::texts;
 use crate::config::planted;
 use crate::resp::{Args, Reply};
-use crate::store::{Edit, EventClass, Item, Items, Kind};
+use crate::store::{Edit, EventClass, Item, Items, Type};
 
 /// A command on sets.
 pub(super) const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
@@ -111,7 +111,7 @@ pub(super) const ROWS: &[Spec] = &[
 
 /// SADD key member [member ...].
 fn sadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let added = apply.keys()?.edit(args.at(1), Kind::Set, |set| {
+    let added = apply.keys()?.edit(args.at(1), Type::Set, |set| {
         let added = args.iter().skip(2).filter(|member| add(set, member));
         added.count()
     })?;
@@ -131,21 +131,21 @@ fn add(set: &mut Edit<'_>, member: &[u8]) -> bool {
 
 /// SCARD key.
 fn scard<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::Set)?;
+    let set = view.look_items(args.at(1), Type::Set)?;
     reply.integer(length(set.map_or(0, Items::len)));
     Ok(())
 }
 
 /// SISMEMBER key member.
 fn sismember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::Set)?;
+    let set = view.look_items(args.at(1), Type::Set)?;
     reply.integer(set.is_some_and(|set| set.find(args.at(2)).is_some()).into());
     Ok(())
 }
 
 /// SMEMBERS key.
 fn smembers<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let Some(set) = view.look_items(args.at(1), Kind::Set)? else {
+    let Some(set) = view.look_items(args.at(1), Type::Set)? else {
         reply.set(0);
         return Ok(());
     };
@@ -157,7 +157,7 @@ fn smembers<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
 
 /// SMISMEMBER key member [member ...].
 fn smismember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::Set)?;
+    let set = view.look_items(args.at(1), Type::Set)?;
     reply.array(args.len() - 2);
     for member in args.iter().skip(2) {
         reply.integer(set.is_some_and(|set| set.find(member).is_some()).into());
@@ -171,15 +171,15 @@ fn smove<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     let to = args.at(2);
     let member = args.at(3);
     let mut keys = apply.keys()?;
-    let Some(source) = keys.items(from, Kind::Set)? else {
+    let Some(source) = keys.items(from, Type::Set)? else {
         reply.integer(0);
         return Ok(());
     };
     let moves = source.find(member).is_some();
-    keys.items(to, Kind::Set)?;
+    keys.items(to, Type::Set)?;
     if moves && from != to {
-        keys.edit_as("srem", from, Kind::Set, |set| set.remove(member))?;
-        keys.edit_as("sadd", to, Kind::Set, |set| add(set, member))?;
+        keys.edit_as("srem", from, Type::Set, |set| set.remove(member))?;
+        keys.edit_as("sadd", to, Type::Set, |set| add(set, member))?;
     }
     reply.integer(moves.into());
     Ok(())
@@ -193,7 +193,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     };
     let name = args.at(1);
     let mut keys = apply.keys()?;
-    let set = keys.items(name, Kind::Set)?;
+    let set = keys.items(name, Type::Set)?;
     keys.afford(set.map_or(0, Items::len).min(count.unwrap_or(1)))?;
     let pages = || set.map_or(0, Items::pages) as u64;
     let chance = planted!(keys.chance(), keys.applying.bug, PopsByPages => pages());
@@ -216,7 +216,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Ok(());
     }
     let popped: Vec<_> = popped.iter().map(|member| member.to_vec()).collect();
-    keys.edit(name, Kind::Set, |set| {
+    keys.edit(name, Type::Set, |set| {
         for member in &popped {
             set.remove(member);
         }
@@ -245,7 +245,7 @@ fn srandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
     if count == Some(i64::MIN) {
         return Err(texts::NOT_NEGATABLE.into());
     }
-    let set = view.look_items(args.at(1), Kind::Set)?;
+    let set = view.look_items(args.at(1), Type::Set)?;
     let chance = view.reading.chance;
     let number = usize::try_from(count.unwrap_or(1).unsigned_abs()).unwrap_or(usize::MAX);
     let all =
@@ -281,7 +281,7 @@ fn srandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
 
 /// SREM key member [member ...].
 fn srem<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let removed = apply.keys()?.edit(args.at(1), Kind::Set, |set| {
+    let removed = apply.keys()?.edit(args.at(1), Type::Set, |set| {
         let removed = args.iter().skip(2).filter(|member| set.remove(member));
         removed.count()
     })?;
@@ -295,5 +295,5 @@ fn sscan<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a
         reply.bulk(member);
         1
     };
-    scan_items(args, view, Kind::Set, |member| member, put, reply)
+    scan_items(args, view, Type::Set, |member| member, put, reply)
 }

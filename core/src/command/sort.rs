@@ -19,7 +19,7 @@ use crate::ids::PartitionId;
 use crate::placement::{Partitioning, tag_of};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Content, Field, Item, Kind, Score, Text, Type, Value};
+use crate::store::{Content, Field, Item, Score, Text, Type, Value};
 
 /// SORT and `SORT_RO`.
 const fn row(name: &'static str, run: Run, flags: u32) -> Spec {
@@ -320,7 +320,7 @@ fn follow<'s>(
     let Some((name, field)) = form(pattern, element) else { return Ok(None) };
     let Some(value) = source.value(&name)? else { return Ok(None) };
     let Some(field) = field else { return Ok(value.text().ok()) };
-    let Ok(hash) = value.items(Kind::Hash) else { return Ok(None) };
+    let Ok(hash) = value.items(Type::Hash) else { return Ok(None) };
     let Some(item) = hash.get(field) else { return Ok(None) };
     let field = Field::of(item);
     let sees = source.sees(Value { expires_at: field.expires_at, ..value })?;
@@ -397,7 +397,7 @@ fn sort<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     for value in options.values(&elements, &keys) {
         keys.budget.claim(value?.map_or(0, Text::len))?;
     }
-    let sorted = keys.store.collect(Kind::List, |list| {
+    let sorted = keys.store.collect(Type::List, |list| {
         for value in options.values(&elements, &keys).flatten() {
             list.push(&value.map_or(Vec::new(), Text::to_vec));
         }

@@ -11,13 +11,13 @@ use crate::command::spec::access::{INSERT, UPDATE};
 use crate::command::transaction::{Queued, may_join, queued_in};
 use crate::ids::{Key, Keyspace};
 use crate::resp::Args;
-use crate::store::Kind;
+use crate::store::Type;
 
 /// What a command does with one key, as far as its arguments show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Use<'a> {
     /// It adds this many elements, unless the key has another type. It does nothing else.
-    Adds(Key<'a>, Kind, usize),
+    Adds(Key<'a>, Type, usize),
     /// The key may have new elements afterwards.
     MayAdd(Key<'a>),
     /// It reads the key, or takes from it.
@@ -70,8 +70,8 @@ fn uses_of_one<'a>(command: &Queued<'a>, mut visit: impl FnMut(Use<'a>)) {
     // The one argument of MOVE names two keys.
     for (key, (_, keys)) in keys_of(spec, args, keyspace).zip(spec.keys_in(args).cycle()) {
         visit(match (spec.name, args.len()) {
-            ("lpush" | "rpush", count) => Use::Adds(key, Kind::List, count - 2),
-            ("zadd", 4) => Use::Adds(key, Kind::SortedSet, 1),
+            ("lpush" | "rpush", count) => Use::Adds(key, Type::List, count - 2),
+            ("zadd", 4) => Use::Adds(key, Type::SortedSet, 1),
             _ if keys.access & (INSERT | UPDATE) != 0 => Use::MayAdd(key),
             _ => Use::Sees(key),
         });
@@ -109,8 +109,8 @@ mod tests {
 
     #[test]
     fn only_plain_pushes_surely_add_elements() {
-        check(&["RPUSH a 1 2"], &[Use::Adds(A, Kind::List, 2)]);
-        check(&["ZADD a 1 m"], &[Use::Adds(A, Kind::SortedSet, 1)]);
+        check(&["RPUSH a 1 2"], &[Use::Adds(A, Type::List, 2)]);
+        check(&["ZADD a 1 m"], &[Use::Adds(A, Type::SortedSet, 1)]);
         check(&["ZADD a XX 1 m"], &[Use::MayAdd(A)]);
         check(&["RENAME a b"], &[Use::Sees(A), Use::MayAdd(B)]);
         let moved = Key { keyspace: Keyspace(1), ..A };
@@ -118,7 +118,7 @@ mod tests {
         check(&["LPOP a"], &[Use::Sees(A)]);
         check(&["FLUSHDB"], &[Use::SeesAll]);
         check(&["PUBLISH a b"], &[]);
-        check(&["GET b", "LPUSH a 1"], &[Use::Sees(B), Use::Adds(A, Kind::List, 1)]);
+        check(&["GET b", "LPUSH a 1"], &[Use::Sees(B), Use::Adds(A, Type::List, 1)]);
         check(&["LPUSH a 1", "DEL a"], &[Use::MayAdd(A), Use::Sees(A)]);
     }
 }

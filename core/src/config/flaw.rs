@@ -2,7 +2,7 @@
 //! full.
 
 /// A deliberate bug, to prove that the simulation would find it. A simulation chooses one with
-/// [`ExtraConfig::flaw`](crate::extra::ExtraConfig::flaw).
+/// [`EngineConfig::flaw`](crate::config::EngineConfig::flaw).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Flaw {

@@ -145,11 +145,7 @@ impl Context<'_> {
         }
         // A node of an earlier release lets its clients publish there.
         if published.shard || !is_of_sentinel(published.channel) {
-            self.sessions.deliver(
-                published,
-                self.config.limits.result_bytes,
-                (self.out, self.extra),
-            );
+            self.sessions.deliver(published, self.config.limits.result_bytes, self.out);
         }
     }
 

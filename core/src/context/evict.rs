@@ -10,7 +10,7 @@ impl Context<'_> {
         let shared = self.sessions.channels.shared.bytes();
         let client = self.sessions.client_mut(id).expect("only an open client holds memory");
         let own = client.holding(&self.out.replies).total();
-        self.extra.events.push(client.eviction(&self.out.replies));
+        self.out.events.push(client.eviction(&self.out.replies));
         client.evict(self.out);
         own + shared - self.sessions.channels.shared.bytes()
     }

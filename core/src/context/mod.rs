@@ -28,7 +28,6 @@ use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication, Spec, WATCH};
 use crate::config::{EngineConfig, Flaw, Fsync, planted};
-use crate::extra::ExtraOutputs;
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Memo, Message, QueryReply,
@@ -36,7 +35,7 @@ use crate::message::{
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
-use crate::placement::{KeyspaceSet, Partitioning};
+use crate::placement::Partitioning;
 use crate::raft;
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
@@ -71,10 +70,6 @@ pub(crate) struct Context<'a> {
     pub(crate) flaw: Flaw,
     /// What a simulation pretends to be scarce in this turn.
     pub(crate) shortages: Shortages,
-    /// See [`crate::extra::ExtraConfig::shortest_lease`].
-    pub(crate) shortest_lease: Span,
-    /// See [`crate::extra::ExtraConfig::ordered_keyspaces`].
-    pub(crate) ordered_keyspaces: KeyspaceSet,
     pub(crate) books: &'a Books,
     pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,
@@ -84,7 +79,6 @@ pub(crate) struct Context<'a> {
     pub(crate) sessions: &'a mut Sessions,
     pub(crate) read_queue: &'a mut read_queue::ReadQueue,
     pub(crate) out: &'a mut Outputs,
-    pub(crate) extra: &'a mut ExtraOutputs,
     pub(crate) counts: &'a mut Counts,
     /// The latest known life of this node; see [`Fate::Outlived`].
     pub(crate) outlived: &'a mut Life,

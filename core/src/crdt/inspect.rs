@@ -9,7 +9,7 @@ use crate::crdt::record::{Cell, Form, Record};
 use crate::crdt::shelf::{RANGES, Shelf};
 use crate::dots::Dot;
 use crate::ids::Keyspace;
-use crate::store::Kind;
+use crate::store::Type;
 use crate::time::{Stamp, WallTime};
 
 /// A copy of a record.
@@ -37,7 +37,7 @@ pub enum RecordContent {
     /// A string or an element.
     Value {
         /// The type of its key.
-        kind: Kind,
+        kind: Type,
         /// None for a member of a set. A score has the 8 bytes of [`crate::store::Score`], the
         /// highest first.
         bytes: Vec<u8>,
@@ -47,7 +47,7 @@ pub enum RecordContent {
     /// What one actor has added.
     Slot {
         /// The type of its key.
-        kind: Kind,
+        kind: Type,
         /// The sum. For a sorted set, the bits of a double.
         amount: i128,
     },
@@ -103,7 +103,7 @@ impl RecordView {
             Cell::Key(key) => (key.keyspace, key.name.to_vec(), None),
             Cell::Element(key, name) => (key.keyspace, key.name.to_vec(), Some(name.to_vec())),
         };
-        let kind = record.kind().unwrap_or(Kind::String);
+        let kind = record.kind().unwrap_or(Type::String);
         let deadline = record.deadline();
         let content = match record.form() {
             Form::Value => RecordContent::Value { kind, bytes: text(), deadline },

@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
 use crate::dots::{Actor, Dot};
 use crate::ids::{Key, Keyspace};
-use crate::store::{Kind, Score, Text};
+use crate::store::{Score, Text, Type};
 use crate::time::{Stamp, WallTime};
 
 /// The place of a record.
@@ -44,13 +44,13 @@ impl<'a> Cell<'a> {
     }
 
     /// Whether records of this form and type belong into the cell.
-    fn admits(self, form: Form, kind: Kind) -> bool {
+    fn admits(self, form: Form, kind: Type) -> bool {
         match (self, form) {
             (Self::Keyspace(_) | Self::Key(_), Form::Tombstone)
             | (Self::Key(_), _)
-            | (Self::Element(..), Form::Deadline) => kind == Kind::String,
-            (Self::Element(..), Form::Value) => !matches!(kind, Kind::String | Kind::List),
-            (Self::Element(..), Form::Slot) => matches!(kind, Kind::Hash | Kind::SortedSet),
+            | (Self::Element(..), Form::Deadline) => kind == Type::String,
+            (Self::Element(..), Form::Value) => !matches!(kind, Type::String | Type::List),
+            (Self::Element(..), Form::Slot) => matches!(kind, Type::Hash | Type::SortedSet),
             (Self::Keyspace(_) | Self::Element(..), _) => false,
         }
     }
@@ -109,8 +109,8 @@ pub(super) const SHORT_MOST: usize = 4096;
 /// The content of a record that is about to be written.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Content<'a> {
-    Value(Kind, Text<'a>, Option<WallTime>),
-    Slot(Kind, i128),
+    Value(Type, Text<'a>, Option<WallTime>),
+    Slot(Type, i128),
     Deadline(Option<WallTime>),
     Tombstone,
 }
@@ -134,8 +134,8 @@ impl Content<'_> {
         let (form, kind, deadline) = match self {
             Self::Value(kind, _, deadline) => (Form::Value, kind, deadline),
             Self::Slot(kind, _) => (Form::Slot, kind, None),
-            Self::Deadline(deadline) => (Form::Deadline, Kind::String, deadline),
-            Self::Tombstone => (Form::Tombstone, Kind::String, None),
+            Self::Deadline(deadline) => (Form::Deadline, Type::String, deadline),
+            Self::Tombstone => (Form::Tombstone, Type::String, None),
         };
         put_u8(out, form as u8 | (kind as u8) << KIND_SHIFT | deadline.map_or(0, |_| HAS_DEADLINE));
         rank.put(out);
@@ -197,7 +197,7 @@ impl<'a> Record<'a> {
 
     /// The type of a value or slot.
     #[inline]
-    pub(super) fn kind(self) -> Option<Kind> {
+    pub(super) fn kind(self) -> Option<Type> {
         self.named_kind().filter(|_| matches!(self.form(), Form::Value | Form::Slot))
     }
 
@@ -251,7 +251,7 @@ impl<'a> Record<'a> {
     /// Appends this value without its bytes.
     pub(super) fn put_apart(self, out: &mut Vec<u8>) {
         let start = out.len();
-        Content::Value(Kind::String, Text::Whole(&[]), self.deadline()).put(self.rank(), out);
+        Content::Value(Type::String, Text::Whole(&[]), self.deadline()).put(self.rank(), out);
         out[start] |= IS_APART;
     }
 
@@ -271,7 +271,7 @@ impl<'a> Record<'a> {
     /// Whether it is the value of a string.
     #[inline]
     pub(super) fn is_string(self) -> bool {
-        self.form() == Form::Value && self.kind() == Some(Kind::String)
+        self.form() == Form::Value && self.kind() == Some(Type::String)
     }
 
     /// Whether it is a [`RENEWAL`].
@@ -300,11 +300,11 @@ impl<'a> Record<'a> {
         let Some(kind) = self.named_kind() else { return false };
         let lasts = self.deadline().is_none();
         let is_sound = || match (self.form(), kind) {
-            (Form::Value, Kind::Set) => lasts && self.value().is_empty(),
-            (Form::Value, Kind::SortedSet) => {
+            (Form::Value, Type::Set) => lasts && self.value().is_empty(),
+            (Form::Value, Type::SortedSet) => {
                 lasts && self.value().len() == 8 && !self.score().is_nan()
             }
-            (Form::Slot, Kind::SortedSet) => lasts && self.score().is_finite(),
+            (Form::Slot, Type::SortedSet) => lasts && self.score().is_finite(),
             (Form::Slot | Form::Tombstone, _) => lasts,
             (Form::Value | Form::Deadline, _) => true,
         };
@@ -315,11 +315,8 @@ impl<'a> Record<'a> {
     }
 
     #[inline]
-    fn named_kind(self) -> Option<Kind> {
-        Kind::ALL
-            .get(usize::from(self.0[0] >> KIND_SHIFT & 7))
-            .copied()
-            .filter(|it| *it != Kind::Stream)
+    fn named_kind(self) -> Option<Type> {
+        Type::numbered(self.0[0] >> KIND_SHIFT & 7).filter(|it| *it < Type::Stream)
     }
 
     #[inline]

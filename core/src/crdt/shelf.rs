@@ -16,7 +16,7 @@ use crate::crdt::record::{Cell, Rank, Record, Records};
 use crate::crdt::working_copy::{Head, Part, Tally, WorkingCopy, oldest_leftover};
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::rope::Rope;
-use crate::store::{Due, Field, Items, Kind, Store, Text, Value, Version};
+use crate::store::{Due, Field, Items, Store, Text, Type, Value, Version};
 use crate::time::{Stamp, WallTime};
 
 /// The top bits of the cursor of a key give its range.
@@ -70,7 +70,7 @@ pub(super) fn new_store(config: &EngineConfig) -> Store {
 /// The bytes of a head.
 #[inline]
 pub(super) fn head_in(value: Value<'_>) -> Option<&[u8]> {
-    match value.items(Kind::List) {
+    match value.items(Type::List) {
         Ok(large) => large.at(0),
         Err(_) => value.text().ok()?.whole(),
     }
@@ -358,7 +358,7 @@ impl Shelf {
             return self.heads.set(key, &self.buffer, due, self.version);
         }
         // A counter with hundreds of slots. A string would be cut into blocks, but an item is not.
-        let large = self.heads.collect(Kind::List, |list| list.push(&self.buffer));
+        let large = self.heads.collect(Type::List, |list| list.push(&self.buffer));
         self.heads.set_items(key, &large, self.version);
         self.heads.set_expiry(key, due, self.version);
     }
@@ -368,7 +368,7 @@ impl Shelf {
         let item = &mut self.buffer;
         item.clear();
         field.put(item);
-        self.elements.edit(key, Kind::Hash, None, self.version, &mut |hash| {
+        self.elements.edit(key, Type::Hash, None, self.version, &mut |hash| {
             if field.value.is_empty() { _ = hash.remove(field.name) } else { hash.put(item) }
         });
         item.clear();
@@ -376,7 +376,7 @@ impl Shelf {
     }
 
     fn items(&self, key: Key<'_>) -> Option<Items<'_>> {
-        self.elements.get(key)?.items(Kind::Hash).ok()
+        self.elements.get(key)?.items(Type::Hash).ok()
     }
 
     #[inline]

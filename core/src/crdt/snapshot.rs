@@ -23,7 +23,7 @@ use crate::crdt::shelf::{Shelf, head_in, new_store};
 use crate::crdt::working_copy::Head;
 use crate::dots::Seen;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::store::{Field, Kind, Store, Version};
+use crate::store::{Field, Store, Type, Version};
 
 /// Appends the header, and begins the snapshot.
 pub(super) fn begin(shelf: &mut Shelf, seen: &Seen, header: &mut Vec<u8>) {
@@ -120,7 +120,7 @@ impl Loading {
         let Self { state, stores: [long, elements, heads], is_whole, .. } = self;
         for keyspace in (0..KEYSPACES).map(Keyspace) {
             for (_, name, value) in elements.keys_from(keyspace, 0) {
-                for field in value.items(Kind::Hash).map_err(|_| Malformed)?.iter().map(Field::of) {
+                for field in value.items(Type::Hash).map_err(|_| Malformed)?.iter().map(Field::of) {
                     take(state, Cell::Element(Key { keyspace, name }, field.name), field.value)?;
                 }
             }
@@ -150,7 +150,7 @@ fn take_head(
             take(state, Cell::Key(key), record.bytes())?;
         } else if let Some(text) = long.get(key).and_then(|value| value.text().ok()) {
             let mut whole = Vec::new();
-            Content::Value(Kind::String, text, record.deadline()).put(record.rank(), &mut whole);
+            Content::Value(Type::String, text, record.deadline()).put(record.rank(), &mut whole);
             long.remove(key, Version(0));
             long.free(usize::MAX);
             take(state, Cell::Key(key), &whole)?;

@@ -11,14 +11,14 @@ use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::crdt::shelf::{Shelf, new_store};
 use crate::crdt::working_copy::Head;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::store::{Edited, Field, Kind, Score, Store, Version};
+use crate::store::{Edited, Field, Score, Store, Type, Version};
 use crate::time::WallTime;
 
 /// What the records of one cell show.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Shown<'a> {
     /// The type, unless the cell has neither a value nor a slot.
-    pub(super) kind: Option<Kind>,
+    pub(super) kind: Option<Type>,
     /// The highest value.
     pub(super) value: Option<Record<'a>>,
     pub(super) deadline: Option<WallTime>,
@@ -35,7 +35,7 @@ impl<'a> Shown<'a> {
         let mut shown = Self::default();
         for record in records {
             let kind = record.kind();
-            match (record.form(), kind == Some(Kind::SortedSet)) {
+            match (record.form(), kind == Some(Type::SortedSet)) {
                 (Form::Value, has_score) => {
                     let value = Some(record);
                     let deadline = record.deadline();
@@ -97,10 +97,10 @@ impl View {
         let shown = Shown::of(head.own);
         match head.kind() {
             None => _ = self.store.remove(key, self.version),
-            Some(Kind::String) if shown.value.is_some_and(Record::is_apart) => {
+            Some(Type::String) if shown.value.is_some_and(Record::is_apart) => {
                 self.store.share(key, shelf.long(), shown.deadline, self.version);
             }
-            Some(Kind::String) => {
+            Some(Type::String) => {
                 self.store.set(key, shown.bytes(&mut [0; _]), shown.deadline, self.version);
             }
             Some(_) => _ = self.store.set_expiry(key, shown.deadline, self.version),
@@ -130,8 +130,8 @@ impl View {
 
     /// Removes an element, if the key has it.
     pub(super) fn hide_element(&mut self, key: Key<'_>, name: &[u8]) {
-        let kind = self.store.get(key).map(|value| value.content.kind());
-        if let Some(kind) = kind.filter(|kind| *kind != Kind::String) {
+        let kind = self.store.get(key).map(|value| value.content.value_type());
+        if let Some(kind) = kind.filter(|kind| *kind != Type::String) {
             self.store.edit(key, kind, None, self.version, &mut |items| _ = items.remove(name));
         }
     }
@@ -163,12 +163,12 @@ impl View {
 }
 
 /// Appends an element as its collection holds it.
-fn put_item(kind: Kind, name: &[u8], shown: Shown<'_>, item: &mut Vec<u8>) {
-    if kind == Kind::Hash {
+fn put_item(kind: Type, name: &[u8], shown: Shown<'_>, item: &mut Vec<u8>) {
+    if kind == Type::Hash {
         return Field { name, value: shown.bytes(&mut [0; _]), expires_at: shown.deadline }
             .put(item);
     }
-    if kind == Kind::SortedSet {
+    if kind == Type::SortedSet {
         item.extend_from_slice(&Score::new(shown.score).0.to_be_bytes());
     }
     item.extend_from_slice(name);

@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::bytes::{Reader, put_u8, put_u64};
 use crate::crdt::record::{Form, Rank, Record, Records};
 use crate::dots::Dot;
-use crate::store::Kind;
+use crate::store::Type;
 use crate::time::{Stamp, WallTime};
 
 /// Counts records. All numbers wrap, so a tally can also be the difference of two others.
@@ -76,7 +76,7 @@ pub(super) struct Elements {
     /// No record of an element is later.
     pub(super) latest: Stamp,
     /// The type of their values and slots, if there are any.
-    pub(super) kind: Option<Kind>,
+    pub(super) kind: Option<Type>,
 }
 
 /// The head of a key, as it is stored.
@@ -100,7 +100,8 @@ impl<'a> Head<'a> {
         let mut reader = Reader::new(rest);
         let [latest, records, typed, tombstones, sum] = [(); 5].map(|()| reader.u64().ok());
         let tally = Tally { records: records?, typed: typed?, tombstones: tombstones?, sum: sum? };
-        let kind = Some(*Kind::ALL.get(usize::from(first - 1))?).filter(|_| tally.typed > 0);
+        let kind = Type::numbered(first - 1).filter(|it| !it.is_of_module())?;
+        let kind = Some(kind).filter(|_| tally.typed > 0);
         let elements = Elements { tally, latest: Stamp(latest?), kind };
         Some(Self { own: Records(reader.rest()), elements, top: Some(Rank::from_bytes(top)) })
     }
@@ -111,7 +112,7 @@ impl<'a> Head<'a> {
         if tally.records == 0 && self.highest().is_none_or(|rank| rank == self.top()) {
             return Self::put_plain(self.own, out);
         }
-        put_u8(out, 1 + kind.unwrap_or(Kind::String) as u8);
+        put_u8(out, 1 + kind.unwrap_or(Type::String) as u8);
         self.top().put(out);
         for number in [latest.0, tally.records, tally.typed, tally.tombstones, tally.sum] {
             put_u64(out, number);
@@ -127,7 +128,7 @@ impl<'a> Head<'a> {
 
     /// The type of the key, if it has a value or slot.
     #[inline]
-    pub(super) fn kind(mut self) -> Option<Kind> {
+    pub(super) fn kind(mut self) -> Option<Type> {
         self.elements.kind.or_else(|| self.own.find_map(Record::kind))
     }
 

@@ -15,7 +15,7 @@ use crate::crdt::rules::{Effect, Source, State};
 use crate::crdt::view::Shown;
 use crate::dots::Actor;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::store::{self, Field, Kind, Score, Store, Text};
+use crate::store::{self, Field, Score, Store, Text, Type};
 use crate::time::{Stamp, WallTime};
 
 /// A slot of a score may lose this part of the result to rounding.
@@ -238,7 +238,7 @@ impl Writer<'_> {
         self.mark(cell, |record| Some(record.rank()) == own);
         let time = own.map_or_else(|| self.time_for(key), |own| own.time);
         self.write(cell, New::Other(time, Content::Slot(kind, amount)));
-        if kind == Kind::SortedSet {
+        if kind == Type::SortedSet {
             // The sum in the order of rank may differ from the result in its last digit.
             self.state.view.show(key, element, &self.state.shelf);
         }
@@ -315,8 +315,8 @@ fn slot_of<'a>(
 
 /// The amount of the slot with which a cell shows `result`, beside its `others`. `None` if no slot
 /// expresses the increment: the cell was saturated, a score is infinite, or rounding loses it.
-fn amount_for(kind: Kind, result: &[u8], before: Shown<'_>, others: Shown<'_>) -> Option<i128> {
-    if kind != Kind::SortedSet {
+fn amount_for(kind: Type, result: &[u8], before: Shown<'_>, others: Shown<'_>) -> Option<i128> {
+    if kind != Type::SortedSet {
         i64::try_from(before.integer()?).ok()?;
         return i128::from(parse_integer(result)?).checked_sub(others.integer()?);
     }
@@ -333,16 +333,16 @@ fn value_in<'a>(view: &'a Store, cell: Cell<'a>) -> Option<Content<'a>> {
     let value = view.get(key)?;
     match (value.content, cell) {
         (store::Content::Text(text), Cell::Key(_)) => {
-            Some(Content::Value(Kind::String, text, value.expires_at))
+            Some(Content::Value(Type::String, text, value.expires_at))
         }
         (store::Content::Items(items), Cell::Element(_, name)) => {
             let item = items.find(name)?;
-            let (bytes, deadline) = match items.kind() {
-                Kind::Hash => (Field::of(item).value, Field::of(item).expires_at),
+            let (bytes, deadline) = match items.value_type() {
+                Type::Hash => (Field::of(item).value, Field::of(item).expires_at),
                 // A score precedes the name, and a member of a set is only its name.
                 _ => (&item[..item.len() - name.len()], None),
             };
-            Some(Content::Value(items.kind(), Text::Whole(bytes), deadline))
+            Some(Content::Value(items.value_type(), Text::Whole(bytes), deadline))
         }
         _ => None,
     }

@@ -8,7 +8,6 @@ mod clients;
 mod defrag;
 mod disk;
 mod eventual;
-mod extra;
 mod feed_view;
 mod finish;
 mod handoffs;
@@ -18,6 +17,7 @@ mod holdings;
 mod inbound;
 mod large_items;
 mod loading;
+mod log_view;
 mod meter;
 mod partitions;
 mod peers;
@@ -40,16 +40,14 @@ use crate::config::{EngineConfig, Flaw};
 use crate::context::read_queue::ReadQueue;
 use crate::context::{Context, Shortages};
 use crate::event::Event;
-use crate::extra::ExtraOutputs;
 use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
 use crate::outputs::Outputs;
 use crate::peers::Peers;
-use crate::placement::KeyspaceSet;
 use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
-use crate::time::{Instant, Now, Span};
+use crate::time::{Instant, Now};
 use crate::wal::Wal;
 
 use partitions::{Partitions, rebalance, verify};
@@ -57,9 +55,7 @@ use peers::heartbeats;
 use ring::planner;
 
 pub use crate::command::connection::{EventualCounts, EventualFacts, EventualState};
-pub use crate::compat::engine::*;
 pub use crate::context::Counts;
-pub use crate::extra::{Flush, Rise};
 pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::{Role, Side};
@@ -91,7 +87,6 @@ pub struct Engine {
     inbound: inbound::Inbound,
     large_items: large_items::LargeItems,
     clients: clients::Clients,
-    untaken: extra::Untaken,
     /// Reused memory for [`Turn::prefetch`].
     ahead: crate::resp::ArgsBuffer,
     clock_ahead: bool,
@@ -109,8 +104,6 @@ struct Shared {
     config: EngineConfig,
     flaw: Flaw,
     shortages: Shortages,
-    shortest_lease: Span,
-    ordered_keyspaces: KeyspaceSet,
     books: Books,
     ring: Arc<Ring>,
     life: Life,
@@ -141,7 +134,6 @@ struct Shared {
     interpreter: Interpreter,
     /// Messages of scripts that are not sent yet.
     published: Vec<Publication>,
-    extra: ExtraOutputs,
 }
 
 impl Shared {
@@ -153,8 +145,6 @@ impl Shared {
             config: &self.config,
             flaw: self.flaw,
             shortages: self.shortages,
-            shortest_lease: self.shortest_lease,
-            ordered_keyspaces: self.ordered_keyspaces,
             books: &self.books,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,
@@ -164,7 +154,6 @@ impl Shared {
             sessions: &mut self.sessions,
             read_queue: &mut self.read_queue,
             out,
-            extra: &mut self.extra,
             counts: &mut self.counts,
             outlived: &mut self.outlived,
             scratch: &mut self.scratch,
@@ -185,7 +174,6 @@ impl Engine {
     pub fn turn<'t>(&'t mut self, now: Now, out: &'t mut Outputs) -> Turn<'t> {
         let Self { shared, heartbeats, .. } = self;
         assert!(!self.started || now.mono > shared.now.mono, "time must move between turns");
-        shared.extra.clear();
         shared.copied = 0;
         shared.visited.set(0);
         shared.sessions.begin_turn(now.mono);

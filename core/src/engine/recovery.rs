@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::task::Poll;
 
-use crate::budget::{Books, Budget, Holder};
+use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::Interpreter;
 use crate::command::connection::Settings;
@@ -29,7 +29,6 @@ use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
 use crate::engine::{Engine, Shared, eventual};
 use crate::event::Event;
-use crate::extra::{ClientSettings, ExtraConfig};
 use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
@@ -39,7 +38,7 @@ use crate::replica::{Replica, Restore};
 use crate::ring::{Member, Ring};
 use crate::rng::{Chance, Seed};
 use crate::session::Sessions;
-use crate::time::{Now, Span};
+use crate::time::Now;
 use crate::wal::{
     Beginning, FileContent, Identity, MARK_DELAY, Outline, Recovered, RecoveredPartition, Scans,
     Wal, WalError, WalRecovery,
@@ -50,7 +49,6 @@ use crate::wal::{
 #[derive(Debug)]
 pub struct Recovery {
     config: EngineConfig,
-    extra: ExtraConfig,
     placement: Arc<Placement>,
     ring: Option<(Ring, Member)>,
     seed: Seed,
@@ -67,7 +65,7 @@ pub struct Recovery {
 impl Recovery {
     /// Takes the names and sizes of all files in the directory, and decides which to read.
     pub fn new(
-        config: EngineConfig,
+        mut config: EngineConfig,
         placement: &Arc<Placement>,
         seed: Seed,
         listing: &[(FileId, u64)],
@@ -78,22 +76,25 @@ impl Recovery {
             engine: config.engine,
             engines: config.engines,
         };
-        let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
+        let accepts_later_loss = config.accept_loss;
+        config.accept_loss |= config.salvages;
+        let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
+        wal.flaw = config.flaw;
+        wal.synced_end = config.synced_end;
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
         let placement = Arc::clone(placement);
         let loaded = Loaded::default();
-        let accept_loss = config.accept_loss;
+        let salvages_all = config.accept_loss;
         Self {
             config,
-            extra: ExtraConfig::default(),
             placement,
             ring: None,
             seed,
             wal,
             begins_with: None,
             loaded,
-            salvages_all: accept_loss,
-            accepts_later_loss: accept_loss,
+            salvages_all,
+            accepts_later_loss,
         }
     }
 
@@ -102,33 +103,6 @@ impl Recovery {
     #[must_use]
     pub fn with_ring(self, first: Ring, me: Member) -> Self {
         Self { ring: Some((first, me)), ..self }
-    }
-
-    /// Takes the configuration that [`EngineConfig`] has no field for.
-    #[must_use]
-    pub fn with_extra(mut self, extra: ExtraConfig) -> Self {
-        self.wal.flaw = extra.flaw;
-        self.wal.synced_end = extra.synced_end;
-        if extra.salvages {
-            self.config.accept_loss = true;
-            self.salvages_all = true;
-            self.wal = self.wal.salvaging();
-        }
-        Self { extra, ..self }
-    }
-
-    /// Sets [`ExtraConfig::budget`].
-    #[must_use]
-    pub fn with_budget(mut self, budget: Budget) -> Self {
-        self.extra.budget = budget;
-        self
-    }
-
-    /// Sets [`ExtraConfig::syncs_overlap`].
-    #[must_use]
-    pub fn with_overlapping_syncs(mut self, syncs_overlap: bool) -> Self {
-        self.extra.syncs_overlap = syncs_overlap;
-        self
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -194,7 +168,8 @@ impl Recovery {
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
         }
-        let Self { config, extra: ExtraConfig { budget, .. }, wal, begins_with, loaded, .. } = self;
+        let Self { config, wal, begins_with, loaded, .. } = self;
+        let budget = &config.budget;
         let loading = &mut Loading { config, budget, ring: begins_with.as_ref(), loaded };
         wal.feed_piece(&piece.into(), is_last, loading)?;
         if self.salvages_all {
@@ -242,7 +217,7 @@ impl Recovery {
         assert!(self.needed_for_keys().is_none(), "an engine has all its keys");
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
-        let Self { config, extra, placement, ring: given, seed, wal, mut loaded, .. } = self;
+        let Self { config, placement, ring: given, seed, wal, mut loaded, .. } = self;
         let me = given.map_or_else(|| Member::new(config.node), |(_, me)| me);
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
@@ -252,9 +227,9 @@ impl Recovery {
             sync_every: config.timing.sync_every,
         };
         let (mut found, mut wal) = wal.finish(begin);
-        wal.set_overlap(extra.syncs_overlap);
-        wal.reads.are_on = extra.reads_files;
-        wal.flaw = extra.flaw;
+        wal.set_overlap(config.syncs_overlap);
+        wal.reads.are_on = config.reads_files;
+        wal.flaw = config.flaw;
         wal.delay_marks(MARK_DELAY);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
@@ -295,7 +270,7 @@ impl Recovery {
             follower.save_again(ring.clone());
         }
         let config = EngineConfig { accept_loss: self.accepts_later_loss, ..config };
-        Ok(assemble(config, extra, (ring, follower, users), chance, partitions, wal, now))
+        Ok(assemble(config, (ring, follower, users), chance, partitions, wal, now))
     }
 }
 
@@ -325,16 +300,14 @@ fn has_data(own: &RecoveredPartition) -> bool {
 
 fn assemble(
     config: EngineConfig,
-    extra: ExtraConfig,
     (ring, follower, users): (Ring, RingFollower, UsersCopy),
     chance: Chance,
     partitions: Vec<Partition>,
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let ExtraConfig { budget, flaw, shares_from, shortest_lease, ordered_keyspaces, .. } = extra;
-    let longest_lease = config.timing.lease;
-    let settings = settings(&config, extra.clients);
+    let EngineConfig { budget, flaw, shares_from, .. } = config;
+    let settings = settings(&config);
     // Other rings choose the neighbours in the first turn.
     let mut peers =
         Peers::new(ring.nodes().filter(|node| ring.is_fixed() && *node != config.node), now.mono);
@@ -356,7 +329,6 @@ fn assemble(
         large_items: LargeItems::default(),
         ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
-        untaken: <_>::default(),
         clock_ahead: false,
         started: false,
         wake: now.mono,
@@ -382,12 +354,8 @@ fn assemble(
             interpreter: Interpreter::within(budget.share(Holder::Scripts)),
             published: Vec::new(),
             read_queue: <_>::default(),
-            extra: <_>::default(),
             flaw,
             shortages: Shortages::default(),
-            shortest_lease: shortest_lease
-                .map_or(longest_lease, |it| it.max(Span(1)).min(longest_lease)),
-            ordered_keyspaces,
             books: Books::new(budget),
             config,
         },
@@ -398,7 +366,7 @@ fn assemble(
 }
 
 /// The settings that CONFIG shows at first.
-fn settings(config: &EngineConfig, clients: Option<ClientSettings>) -> Settings {
+fn settings(config: &EngineConfig) -> Settings {
     let mut settings = Settings::default();
     settings.define("proto-max-bulk-len", &config.limits.command_bytes.to_string());
     settings.define("appendfsync", config.fsync.in_redis_words());
@@ -407,8 +375,8 @@ fn settings(config: &EngineConfig, clients: Option<ClientSettings>) -> Settings 
     for (name, value) in &config.server.settings {
         settings.define(name, value);
     }
-    if let Some(clients) = clients {
-        settings.set_clients(&clients);
+    if let Some(clients) = &config.clients {
+        settings.set_clients(clients);
     }
     settings
 }

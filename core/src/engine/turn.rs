@@ -18,7 +18,7 @@ use crate::message::{
     self, AppendEntries, AppendRefused, AppendReply, AskRepairs, Eventual, Fragment, Heartbeat,
     InstallSnapshot, InstallSnapshotReply, Message, Repairs, RequestVote, RequestVoteReply,
 };
-use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
+use crate::outputs::{Outputs, ReadToken, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{self, Args, ParseError};
 use crate::ring::{Change, Level};
 use crate::rope::{Bytes, Rope};
@@ -593,6 +593,39 @@ impl<'t> Turn<'t> {
         partitions.each(&mut shared.context(self.out), Partition::retire);
     }
 
+    /// The answer to a [`DiskRead`](crate::DiskRead). After an error, `bytes` is what could
+    /// be read, perhaps nothing. The engine checks them, and never stops because of them.
+    pub fn disk_read(&mut self, token: ReadToken, bytes: &[u8]) {
+        if let Engine { shared, partitions, failed: false, .. } = &mut *self.engine {
+            partitions.on_read(token, bytes, &mut shared.context(self.out));
+        }
+    }
+
+    /// Replaces the ports at which nodes present themselves as Sentinels.
+    pub fn sentinel_ports(&mut self, ports: &[(NodeId, u16)]) {
+        self.engine.clients.router.sentinel_ports = ports.to_vec();
+    }
+
+    /// Puts this node into another zone. The first engine asks the ring for that at its next
+    /// heartbeat, as after a start. Replicas then move as for any other change of the ring.
+    pub fn zone(&mut self, zone: &str) {
+        assert!(zone.len() <= crate::ring::ZONE_BYTES, "no node could read a longer name");
+        self.engine.ring.me.zone = zone.into();
+    }
+
+    /// The driver has sent or dropped `count` more [shared parts](crate::SharedPart) of a client's
+    /// replies. Until then they count as memory of clients.
+    pub fn shared_sent(&mut self, client: ClientId, count: usize) {
+        self.engine.shared.sessions.note_shared_sent(client, count);
+    }
+
+    /// The connection of a client is broken, but some of its commands are left. Its writes still
+    /// run. Its reads are dropped, since their replies would only crowd out those of others.
+    pub fn client_unreachable(&mut self, client: ClientId) {
+        let Engine { shared, clients, .. } = &mut *self.engine;
+        clients.departed.add_unreachable(client, &mut shared.context(self.out));
+    }
+
     /// Ends the turn: due timers, each touched partition once, then the log once for all of them.
     pub fn finish(mut self) {
         if self.engine.shared.lines.has_local() && !self.engine.failed {
@@ -607,7 +640,11 @@ impl<'t> Turn<'t> {
         engine.finish_partitions(out);
         engine.rise_if_outlived(out);
         engine.send(out);
-        engine.finish_extra(out);
+        for &client in &out.closes {
+            if engine.owes_rdb_file(client) {
+                out.rdb_files.push(client);
+            }
+        }
         let wake = engine.next_wake();
         engine.wake = wake.0;
         out.wake_at = Some(wake);

@@ -15,7 +15,7 @@ use crate::eventual::peers::{RowPeer, RowPeers};
 use crate::eventual::rounds::Rounds;
 use crate::ids::NodeId;
 use crate::peers::Peers;
-use crate::store::{Kind, Store};
+use crate::store::{Store, Type};
 use crate::time::{Instant, Span, WallTime};
 
 /// Whether a replica is about to learn of writes that it has missed.
@@ -95,7 +95,7 @@ impl Hold {
         accessed_by(&request.command(), view, &mut |key| {
             meets_expired |= view.get(key).is_some_and(|value| {
                 value.expires_at.is_some_and(|at| at <= now.wall)
-                    || value.items(Kind::Hash).is_ok_and(|fields| fields.len_ended(now.wall) > 0)
+                    || value.items(Type::Hash).is_ok_and(|fields| fields.len_ended(now.wall) > 0)
             });
         });
         // A node that has forwarded the write must not lose its patience.

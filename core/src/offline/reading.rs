@@ -8,12 +8,11 @@ use alloc::vec::Vec;
 use super::format1;
 use crate::bytes::{Malformed, Reader};
 use crate::command::stored_ring;
-use crate::config::{Bug, EngineConfig, Flaw};
+use crate::config::{Bug, EngineConfig, Flaw, SyncedEnd};
 use crate::crdt::{Crdt, Position};
 use crate::entry;
 use crate::event::Event;
 use crate::eventual;
-use crate::extra::SyncedEnd;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::quorum::Config;
@@ -194,7 +193,7 @@ impl Reading {
         Self { wal, collector: Collector { config, format, wanted, partitions: BTreeMap::new() } }
     }
 
-    /// See [`crate::extra::ExtraConfig::synced_end`].
+    /// See [`crate::config::EngineConfig::synced_end`].
     #[must_use]
     pub fn with_synced_end(mut self, end: Option<SyncedEnd>) -> Self {
         self.wal.synced_end = end;

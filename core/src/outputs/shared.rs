@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::outputs::Buffers;
 
 /// A part of a buffer that other buffers may have too. There are none without
-/// [`ExtraConfig::shares_from`](crate::extra::ExtraConfig::shares_from).
+/// [`EngineConfig::shares_from`](crate::config::EngineConfig::shares_from).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SharedPart {

@@ -201,7 +201,7 @@ fn upkeep(context: &Context<'_>) -> Upkeep {
     Upkeep {
         drain_steps: (context.config.limits.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM),
         scan_steps: 0,
-        ordered: context.ordered_keyspaces,
+        ordered: context.config.ordered_keyspaces,
         flaw: context.flaw,
     }
 }

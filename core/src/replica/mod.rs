@@ -378,7 +378,7 @@ impl Replica {
     #[inline]
     fn apply_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.apply(outbox, context);
-        if self.base.store.has_indexes(context.ordered_keyspaces) {
+        if self.base.store.has_indexes(context.config.ordered_keyspaces) {
             self.keep_indexes(context);
         }
         apply::report_flush(&mut self.base, context);
@@ -487,7 +487,7 @@ impl Replica {
         if has_work || self.base.has_part_due(config) || self.base.store.has_waste() {
             sooner(next_turn);
         }
-        if self.base.store.has_indexes(context.ordered_keyspaces)
+        if self.base.store.has_indexes(context.config.ordered_keyspaces)
             && let Some(indexing) = self.indexing_deadline(context)
         {
             sooner(indexing);

@@ -11,8 +11,7 @@ use crate::command::{
     Audience, ByChannel, ChannelKind, Scope, Subscribers, begin_message, encode_message,
     is_of_events,
 };
-use crate::config::{Flaw, planted};
-use crate::extra::{ExtraOutputs, PubSubScope};
+use crate::config::{Flaw, PubSubScope, planted};
 use crate::ids::{ClientId, EngineId, Life, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
@@ -205,7 +204,7 @@ impl Sessions {
         id: ClientId,
         bytes: &[u8],
         most: usize,
-        (out, extra): (&mut Outputs, &mut ExtraOutputs),
+        out: &mut Outputs,
     ) {
         let has_room = self.channels.delivered <= most;
         let Some(client) = self.client_mut(id).filter(|client| !client.closing) else { return };
@@ -214,7 +213,7 @@ impl Sessions {
             self.room.take(bytes.len());
             self.channels.delivered += bytes.len();
         } else {
-            extra.events.push(client.eviction(&out.replies));
+            out.events.push(client.eviction(&out.replies));
             client.killed = true;
             client.messages = <_>::default();
             client.hang_up(out);
@@ -225,12 +224,7 @@ impl Sessions {
     /// Sends a message to the subscribed clients of this engine. A client gets it only after the
     /// answer to its SUBSCRIBE, and not in the middle of an answer. Once a turn has delivered
     /// `most` bytes, further subscribers are closed instead, so that they notice the loss.
-    pub(crate) fn deliver(
-        &mut self,
-        published: &Published<'_>,
-        most: usize,
-        (out, extra): (&mut Outputs, &mut ExtraOutputs),
-    ) {
+    pub(crate) fn deliver(&mut self, published: &Published<'_>, most: usize, out: &mut Outputs) {
         let Published { shard, channel, message, .. } = *published;
         let is_shared = self.channels.shared.takes([channel, message]);
         let mut shared = None;
@@ -258,7 +252,7 @@ impl Sessions {
                     && client.messages.is_empty();
                 if self.channels.delivered > most && !is_modest {
                     self.channels.evicted += 1;
-                    extra.events.push(client.eviction(&out.replies));
+                    out.events.push(client.eviction(&out.replies));
                     client.hang_up(out);
                     continue;
                 }

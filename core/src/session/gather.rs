@@ -4,7 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::command::{Merge, MergeRule};
+use crate::command::{Merge, merge};
 use crate::config::{Bug, planted};
 use crate::resp::{Proto, Reply, Value, decode};
 use crate::session::retries::LOST;
@@ -15,7 +15,7 @@ pub(crate) const PARTIAL: &[u8] = b"PARTIAL Some keys were reached and some were
 /// The answers to the parts of one command.
 #[derive(Debug)]
 pub(crate) struct Gather {
-    merge: MergeRule,
+    merge: Merge,
     proto: Proto,
     /// The answers so far, back to back, and the range of each part.
     bytes: Vec<u8>,
@@ -36,7 +36,7 @@ pub(crate) struct Gather {
 }
 
 impl Gather {
-    pub(crate) fn new(merge: MergeRule, proto: Proto, parts: usize, order: Vec<u16>) -> Self {
+    pub(crate) fn new(merge: Merge, proto: Proto, parts: usize, order: Vec<u16>) -> Self {
         let missing = parts;
         let parts = vec![0..0; parts];
         let bytes = Vec::new();
@@ -115,7 +115,7 @@ impl Gather {
     /// Whether a partition has refused a subscription.
     pub(crate) fn lacks_leader(&self) -> bool {
         let failed = |part: &Range<usize>| self.bytes.get(part.start) == Some(&b'-');
-        self.merge == Merge::First.into() && self.parts.iter().any(failed)
+        self.merge == Merge::First && self.parts.iter().any(failed)
     }
 
     /// Writes the merged answer. Repeated keys may add `spare` bytes to it.
@@ -159,11 +159,11 @@ impl Gather {
         }
         // The error of one part may claim that nothing was done, which is wrong for the others.
         let failed = parts.iter().find(|part| part.first() == Some(&b'-'));
-        if self.merge == Merge::First.into() {
+        if self.merge == Merge::First {
             out.extend_from_slice(failed.unwrap_or(&parts[0]));
             return;
         }
-        if let Some(failed) = failed.filter(|_| self.merge != Merge::AnyOk.into())
+        if let Some(failed) = failed.filter(|_| self.merge != Merge::AnyOk)
             && parts.iter().any(|part| part.first() != Some(&b'-'))
         {
             if planted!(MissingPartIsEmpty, bug) {
@@ -178,8 +178,7 @@ impl Gather {
             return;
         }
         let order = self.order.iter().map(|part| usize::from(*part));
-        self.merge
-            .apply(&parts, order, &mut Reply::new(out, self.proto))
+        merge(self.merge, &parts, order, &mut Reply::new(out, self.proto))
             .expect("partitions answer what the command table says");
     }
 
@@ -193,8 +192,8 @@ impl Gather {
                 let keys = self.order.iter().filter(|of| usize::from(**of) == number).count();
                 let mut reply = Reply::new(&mut bytes, self.proto);
                 match self.merge {
-                    MergeRule::Basic(Merge::Sum) => reply.integer(0),
-                    MergeRule::Basic(Merge::AllOk) => reply.ok(),
+                    Merge::Sum => reply.integer(0),
+                    Merge::AllOk => reply.ok(),
                     _ => {
                         reply.array(keys);
                         (0..keys).for_each(|_| reply.null());
@@ -205,8 +204,7 @@ impl Gather {
         }
         let parts: Vec<&[u8]> = empty.iter().map(Vec::as_slice).collect();
         let order = self.order.iter().map(|part| usize::from(*part));
-        self.merge
-            .apply(&parts, order, &mut Reply::new(out, self.proto))
+        merge(self.merge, &parts, order, &mut Reply::new(out, self.proto))
             .expect("each part is what such a command answers");
     }
 }

@@ -20,7 +20,7 @@ pub(super) const REFERENCE_BYTES: usize = 128;
 /// The shared messages of an engine.
 #[derive(Debug, Default)]
 pub(crate) struct SharedMessages {
-    /// See [`crate::extra::ExtraConfig::shares_from`].
+    /// See [`crate::config::EngineConfig::shares_from`].
     pub(crate) from: Option<usize>,
     /// The bytes of all claims. They never leave the engine, so no other thread changes the sum.
     total: Arc<AtomicUsize>,

@@ -27,7 +27,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
-use crate::command::{CommandId, Counting, MergeRule, Retry};
+use crate::command::{CommandId, Counting, Merge, Retry};
 use crate::config::{Bug, Limits};
 use crate::ids::ClientId;
 use crate::message::Ticket;
@@ -396,13 +396,13 @@ impl Sessions {
     pub(crate) fn split(
         &mut self,
         ticket: Ticket,
-        merge: impl Into<MergeRule>,
+        merge: Merge,
         proto: Proto,
         parts: usize,
         order: Vec<u16>,
     ) -> Option<&mut Gather> {
         let state = &mut self.slot(ticket)?.state;
-        let mut gather = Gather::new(merge.into(), proto, parts, order);
+        let mut gather = Gather::new(merge, proto, parts, order);
         gather.is_caught = matches!(state, State::Caught);
         *state = State::Split(gather.into());
         if let State::Split(gather) = state { Some(gather) } else { None }

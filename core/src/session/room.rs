@@ -6,7 +6,7 @@
 use alloc::collections::VecDeque;
 
 use crate::command::connection::Connection;
-use crate::extra::ExtraEvent;
+use crate::event::Event;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::Buffers;
@@ -228,10 +228,10 @@ impl Client {
     }
 
     /// The event for closing it because of its memory.
-    pub(crate) fn eviction(&self, buffers: &Buffers) -> ExtraEvent {
+    pub(crate) fn eviction(&self, buffers: &Buffers) -> Event {
         let bytes = (self.holding(buffers).total() + self.shared_bytes()) as u64;
         let address = self.connection.address_or_unknown().into();
-        ExtraEvent::ClientEvicted { client: ClientId(self.number), address, bytes }
+        Event::ClientEvicted { client: ClientId(self.number), address, bytes }
     }
 
     /// Its subscriptions and its blocked command, of which leaders keep copies.

@@ -1,10 +1,9 @@
 //! The value of a key: a string or a collection.
 
+use crate::store::Type;
 use crate::store::collection::{Collection, Items};
 use crate::store::deadline::Deadline;
-use crate::store::text::Block;
-use crate::store::text::{Blocks, Text};
-use crate::store::{Kind, Type};
+use crate::store::text::{Block, Blocks, Text};
 use alloc::sync::Arc;
 
 /// The value of a key, without deadline and version.
@@ -23,11 +22,6 @@ impl<'a> Content<'a> {
             Self::Text(_) => Type::String,
             Self::Items(items) => items.value_type(),
         }
-    }
-
-    /// The same as a [`Kind`]. Panics for the type of a module, which no kind names.
-    pub fn kind(self) -> Kind {
-        self.value_type().kind().expect("only `value_type` names the types of modules")
     }
 
     /// Bytes of the string, or of all items.

@@ -137,7 +137,7 @@ mod tests {
 
     use super::*;
     use crate::ids::{Key, Keyspace};
-    use crate::store::{Content, Kind, Version};
+    use crate::store::{Content, Type, Version};
 
     const LONG: Key<'_> = Key { keyspace: Keyspace(0), name: b"long" };
 
@@ -173,7 +173,7 @@ mod tests {
         for (key, len) in keys.iter().zip([10, 5_000, 100_000]) {
             store.set(*key, &vec![1; len], None, Version(1));
         }
-        for (key, kind) in keys[3..].iter().zip([Kind::Set, Kind::Set, Kind::SortedSet]) {
+        for (key, kind) in keys[3..].iter().zip([Type::Set, Type::Set, Type::SortedSet]) {
             store.edit(*key, kind, None, Version(2), &mut |items| {
                 (0..500).for_each(|number| items.put(format!("{number:012}").as_bytes()));
             });

@@ -12,7 +12,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::store::{Kind, Store, Text, Type, Version};
+use crate::store::{Store, Text, Type, Version};
 
 /// The name of the setting.
 pub const EVENTS: &str = "notify-keyspace-events";
@@ -23,8 +23,6 @@ pub const EVENTS_SETTING: Key<'_> = Key { keyspace: Keyspace::SETTINGS, name: EV
 const LETTERS: &str = "g$lshzxetdnKEm";
 /// The classes of the letter `A`: the first ten letters.
 const ALL: u16 = (1 << 10) - 1;
-/// The class of the letter `d`: commands of modules.
-const OF_MODULES: u16 = 1 << 9;
 /// Events in the channel of their key.
 const BY_KEY: u16 = 1 << 11;
 /// Events in the channel of their name.
@@ -51,19 +49,22 @@ pub enum EventClass {
     Evicted = 7,
     /// Streams.
     Stream = 8,
+    /// The types of modules.
+    Module = 9,
     /// Keys that are created.
     New = 10,
 }
 
-impl From<Kind> for EventClass {
-    fn from(kind: Kind) -> Self {
+impl From<Type> for EventClass {
+    fn from(kind: Type) -> Self {
         match kind {
-            Kind::String => Self::String,
-            Kind::List => Self::List,
-            Kind::Set => Self::Set,
-            Kind::Hash => Self::Hash,
-            Kind::SortedSet => Self::SortedSet,
-            Kind::Stream => Self::Stream,
+            Type::String => Self::String,
+            Type::List => Self::List,
+            Type::Set => Self::Set,
+            Type::Hash => Self::Hash,
+            Type::SortedSet => Self::SortedSet,
+            Type::Stream => Self::Stream,
+            Type::Json => Self::Module,
         }
     }
 }
@@ -166,20 +167,6 @@ impl Store {
     ) {
         if self.has_event_setting() {
             self.note_wanted(1 << class as u16, event, key, version);
-        }
-    }
-
-    /// The same for the class of the commands of a type.
-    pub(crate) fn note_event_of(
-        &mut self,
-        value_type: Type,
-        event: &'static str,
-        key: Key<'_>,
-        version: Version,
-    ) {
-        match value_type.kind() {
-            Some(kind) => self.note_event(kind.into(), event, key, version),
-            None => self.note_wanted(OF_MODULES, event, key, version),
         }
     }
 

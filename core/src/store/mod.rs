@@ -89,7 +89,7 @@ pub(crate) use swap::Swap;
 pub use table::Edited;
 pub use text::{Blocks, Text};
 pub use transfer::{Exported, ITEM_COST, KeySet};
-pub use types::{Kind, Type};
+pub use types::Type;
 pub(crate) use unlisted::{AUDIENCE, BUILT, SCRIPT_TIME};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -138,16 +138,16 @@ impl<'a> Value<'a> {
 
     /// The elements of a collection of this kind.
     #[inline]
-    pub fn items(self, kind: Kind) -> Result<Items<'a>, WrongType> {
+    pub fn items(self, kind: Type) -> Result<Items<'a>, WrongType> {
         match self.content {
-            Content::Items(items) if items.value_type() == kind.into() => Ok(items),
+            Content::Items(items) if items.value_type() == kind => Ok(items),
             _ => Err(WrongType),
         }
     }
 
     /// The text of a value that has this type of a module.
     pub fn module_text(self, value_type: Type) -> Result<&'a [u8], WrongType> {
-        assert!(value_type.kind().is_none(), "only the type of a module has a text");
+        assert!(value_type.is_of_module(), "only the type of a module has a text");
         match self.content {
             Content::Items(items) if items.value_type() == value_type => {
                 Ok(items.at(0).expect("no collection is empty"))
@@ -333,20 +333,7 @@ impl Store {
 
     /// Changes the collection of a key. A missing one begins empty, and an empty one is removed.
     /// With `now`, a key that has ended by then stays as it is.
-    #[inline]
     pub fn edit(
-        &mut self,
-        key: Key<'_>,
-        kind: Kind,
-        now: Option<WallTime>,
-        version: Version,
-        edit: &mut dyn FnMut(&mut Edit<'_>),
-    ) -> Edited {
-        self.edit_items(key, kind.into(), now, version, edit)
-    }
-
-    /// The same for every type.
-    fn edit_items(
         &mut self,
         key: Key<'_>,
         kind: Type,
@@ -373,11 +360,7 @@ impl Store {
     }
 
     /// A new collection, in no key yet. `fill` adds its items.
-    pub fn collect(&self, kind: Kind, fill: impl FnOnce(&mut Edit<'_>)) -> Collection {
-        self.collect_items(kind.into(), fill)
-    }
-
-    fn collect_items(&self, kind: Type, fill: impl FnOnce(&mut Edit<'_>)) -> Collection {
+    pub fn collect(&self, kind: Type, fill: impl FnOnce(&mut Edit<'_>)) -> Collection {
         let mut new = Collection::new(kind);
         let mut waste = Waste::default();
         fill(&mut Edit::new(&mut new, self.tables[0].layout, &mut waste));
@@ -402,8 +385,8 @@ impl Store {
         expires_at: Option<WallTime>,
         version: Version,
     ) {
-        assert!(value_type.kind().is_none(), "only the type of a module has a text");
-        let value = self.collect_items(value_type, |new| new.push(text));
+        assert!(value_type.is_of_module(), "only the type of a module has a text");
+        let value = self.collect(value_type, |new| new.push(text));
         self.set_content(key, Content::Items(value.items()), expires_at, version);
     }
 
@@ -521,12 +504,7 @@ impl Store {
     }
 
     /// Keys of one type, in all keyspaces that clients can select.
-    pub fn len_of(&self, kind: Kind) -> u64 {
-        self.len_of_type(kind.into())
-    }
-
-    /// The same for every type.
-    pub fn len_of_type(&self, kind: Type) -> u64 {
+    pub fn len_of(&self, kind: Type) -> u64 {
         let tables = self.tables.iter().take(KEYSPACES.into());
         tables.map(|table| table.len_by_kind[kind as usize]).sum()
     }
@@ -589,7 +567,7 @@ impl Store {
                 left -= 1;
                 removed += 1;
             } else {
-                self.edit(key, Kind::Hash, None, version, &mut |hash| {
+                self.edit(key, Type::Hash, None, version, &mut |hash| {
                     left -= hash.expire(now, left);
                 });
                 self.note_event(EventClass::Hash, "hexpired", key, version);

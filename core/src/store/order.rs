@@ -90,7 +90,7 @@ impl Store {
         let (first, keyspace) = firsts.min()?;
         let at = first.0.time().filter(|at| *at < time)?;
         let entry = self.table(keyspace)?.first_ended(first);
-        let fields = entry.to_value().items(super::Kind::Hash).ok();
+        let fields = entry.to_value().items(super::Type::Hash).ok();
         let fields = fields.filter(|_| entry.deadline != first.0);
         let field = fields.and_then(|fields| fields.ended(at, 1).pop());
         Some(Due { keyspace, name: entry.key.to_vec(), field, at })

@@ -185,7 +185,7 @@ impl Cutter {
         if !has_trees {
             return visit(Passing::Item(head, piece));
         }
-        if head.value_type.kind().is_none() {
+        if head.value_type.is_of_module() {
             let length = piece.len().min(LENGTH - self.passed);
             self.passed += length;
             return visit(Passing::Item(head, &piece[length..]));

@@ -78,8 +78,7 @@ impl Store {
             return Err(Malformed);
         }
         let mut count = Err(Malformed);
-        let edited =
-            self.edit_items(key, kind, None, version, &mut |edit| count = edit.patch(body));
+        let edited = self.edit(key, kind, None, version, &mut |edit| count = edit.patch(body));
         if !matches!(edited, Edited::WrongType) {
             self.set_expiry(key, expires_at, version);
         }
@@ -121,7 +120,7 @@ mod tests {
 
     use super::*;
     use crate::rng::{Chance, Seed};
-    use crate::store::{Edit, Field, Kind, Score};
+    use crate::store::{Edit, Field, Score, Type};
 
     const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"k" };
 
@@ -161,7 +160,7 @@ mod tests {
             cost
         }
 
-        fn edit(&mut self, kind: Kind, times: u64, names: u64) {
+        fn edit(&mut self, kind: Type, times: u64, names: u64) {
             let chance = &mut self.chance;
             self.source.edit(KEY, kind, None, Version(0), &mut |edit| {
                 (0..times).for_each(|_| change(edit, names, chance));
@@ -175,17 +174,17 @@ mod tests {
         let len = edit.items().len();
         let mut item = Vec::new();
         let rank = [0, len, chance.up_to(len as u64) as usize][chance.up_to(2) as usize];
-        match (edit.items().kind(), number) {
-            (Kind::List, 0) => edit.remove_at(rank..len.min(rank + 3)),
-            (Kind::List, 1) if rank < len => edit.replace_at(rank, &name),
-            (Kind::List, _) => edit.insert_at(if len > 5_000 { len } else { rank }, &name),
+        match (edit.items().value_type(), number) {
+            (Type::List, 0) => edit.remove_at(rank..len.min(rank + 3)),
+            (Type::List, 1) if rank < len => edit.replace_at(rank, &name),
+            (Type::List, _) => edit.insert_at(if len > 5_000 { len } else { rank }, &name),
             (_, 0 | 1) => _ = edit.remove(&name),
-            (Kind::Hash, _) => {
+            (Type::Hash, _) => {
                 let expires_at = (number == 2).then_some(WallTime(7));
                 Field { name: &name, value: &vec![1; number as usize], expires_at }.put(&mut item);
                 edit.put(&item);
             }
-            (Kind::SortedSet, _) => {
+            (Type::SortedSet, _) => {
                 edit.put(&[Score::new(f64::from(number as u8)).0.to_be_bytes(), name].concat());
             }
             _ => edit.put(&name),
@@ -194,7 +193,7 @@ mod tests {
 
     #[test]
     fn patches_keep_a_copy_of_a_collection_equal() {
-        for kind in [Kind::List, Kind::Set, Kind::Hash, Kind::SortedSet] {
+        for kind in [Type::List, Type::Set, Type::Hash, Type::SortedSet] {
             let mut pair = Pair::new(96);
             let mut patched = 0;
             for round in 0..200 {
@@ -236,15 +235,15 @@ mod tests {
 
     #[test]
     fn a_small_change_of_a_large_value_costs_little() {
-        for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::Stream) {
+        for kind in Type::ALL.into_iter().filter(|kind| *kind < Type::Stream) {
             let mut pair = Pair::new(1_024);
             match kind {
-                Kind::String => pair.source.set(KEY, &vec![1; 4 << 20], None, Version(0)),
+                Type::String => pair.source.set(KEY, &vec![1; 4 << 20], None, Version(0)),
                 _ => pair.edit(kind, 40_000, u64::MAX - 1),
             }
             pair.catch_up(1);
             match kind {
-                Kind::String => _ = pair.source.splice(KEY, 1 << 20, b"x", None, Version(0)),
+                Type::String => _ = pair.source.splice(KEY, 1 << 20, b"x", None, Version(0)),
                 _ => pair.edit(kind, 3, u64::MAX - 1),
             }
             let cost = pair.catch_up(64 << 10).expect("it has a patch");

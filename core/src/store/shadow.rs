@@ -86,7 +86,7 @@ mod tests {
 
     use super::*;
     use crate::ids::{KEYSPACES, Key};
-    use crate::store::{Content, Kind};
+    use crate::store::{Content, Type};
 
     type Contents = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
 
@@ -115,7 +115,7 @@ mod tests {
             let name = format!("k{number}");
             store.set(key(name.as_bytes()), format!("{round}").as_bytes(), None, version);
         }
-        store.edit(key(b"set"), Kind::Set, None, version, &mut |set| {
+        store.edit(key(b"set"), Type::Set, None, version, &mut |set| {
             (0..500).for_each(|member| set.put(format!("{round}:{member}").as_bytes()));
         });
     }

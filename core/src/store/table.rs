@@ -8,7 +8,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::ids::Keyspace;
-use crate::store::Version;
 use crate::store::collection::{Collection, Edit, Items, Layout};
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
@@ -19,7 +18,7 @@ use crate::store::segment::{Entry, Footprint, Segment};
 use crate::store::slots::Slot;
 use crate::store::verify::Verified;
 use crate::store::waste::Waste;
-use crate::store::{Kind, Type};
+use crate::store::{Type, Version};
 use crate::time::WallTime;
 
 /// A segment also splits beyond this many bytes of records, because a split copies them.
@@ -342,7 +341,7 @@ impl Table {
     pub(super) fn overdue_hashes(&self, now: Deadline) -> impl Iterator<Item = usize> {
         let hashes = self.deadlines[FIELDS].range(..=(now, u64::MAX));
         let entries = hashes.flat_map(|&ended| self.sharing(FIELDS, ended));
-        entries.map(|entry| entry.to_value().items(Kind::Hash).map_or(1, Items::len))
+        entries.map(|entry| entry.to_value().items(Type::Hash).map_or(1, Items::len))
     }
 
     /// The first entry, by its key, among those with this deadline and hash. Either the key has

@@ -202,7 +202,7 @@ impl Store {
         if first {
             self.remove(key, version);
         }
-        self.edit_items(key, kind, None, version, &mut |edit| {
+        self.edit(key, kind, None, version, &mut |edit| {
             for item in &items {
                 if kind.is_sequence() { edit.push(item) } else { edit.put(item) }
             }

@@ -47,7 +47,6 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
 
-pub use crate::compat::wal::*;
 use crate::config::Fsync;
 use crate::event::Event;
 use crate::ids::{ClusterId, EngineId, Index, NodeId, PartitionId, Term};

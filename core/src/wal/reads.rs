@@ -10,9 +10,8 @@ use core::ops::Range;
 use super::block::Block;
 use super::record::{ALIGN, HEAD};
 use crate::bytes::Reader;
-use crate::extra::{DiskRead, ReadToken};
 use crate::ids::{NodeId, PartitionId};
-use crate::outputs::FileId;
+use crate::outputs::{DiskRead, FileId, ReadToken};
 use crate::time::Instant;
 
 /// The copies from files that one node gets at a time.
@@ -39,7 +38,7 @@ pub(crate) struct Follower {
 /// The wanted reads of an engine, and the one under way.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
-    /// See [`crate::extra::ExtraConfig::reads_files`].
+    /// See [`crate::config::EngineConfig::reads_files`].
     pub(crate) are_on: bool,
     wanted: BTreeMap<Follower, Spot>,
     /// The followers whose copies from files are under way, and until when that holds.

@@ -12,9 +12,8 @@ use super::replay::{Known, PartitionReplay};
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
-use crate::config::{Bug, Flaw, planted};
+use crate::config::{Bug, Flaw, SyncedEnd, planted};
 use crate::event::Event;
-use crate::extra::SyncedEnd;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 

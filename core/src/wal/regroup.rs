@@ -13,9 +13,8 @@ use alloc::vec::Vec;
 use super::partition::PartitionLog;
 use super::record::{Lives, SnapshotFile};
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::{Bug, EngineConfig, Flaw, SyncedEnd, planted};
 use crate::event::Event;
-use crate::extra::SyncedEnd;
 use crate::ids::{EngineId, Index, Life, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 use crate::ring::Ring;
@@ -90,7 +89,7 @@ impl Regrouping {
         self.reading = Some(WalRecovery::new(self.old, self.segment_bytes, listing, Bug::None));
     }
 
-    /// Takes the [synced end](crate::extra::ExtraConfig::synced_end) of that engine, before its
+    /// Takes the [synced end](crate::config::EngineConfig::synced_end) of that engine, before its
     /// files.
     pub fn note_synced_end(&mut self, end: Option<SyncedEnd>) {
         self.reading.as_mut().expect("an engine has begun").synced_end = end;

@@ -22,7 +22,7 @@ pub(super) struct Scanned {
     pub(super) others: Vec<Record<'static>>,
     /// The highest mark: the segment was synced up to here.
     synced: u64,
-    /// The segment was at least this long, by a [`crate::extra::SyncedEnd`].
+    /// The segment was at least this long, by a [`crate::config::SyncedEnd`].
     least: u64,
     /// Bytes scanned: the end of the last item.
     length: u64,

@@ -8,8 +8,7 @@ use alloc::collections::VecDeque;
 use super::Durable;
 use super::record::Position;
 use super::writer::{Completion, Pending, Wal};
-use crate::config::{Fsync, planted};
-use crate::extra::SyncedEnd;
+use crate::config::{Fsync, SyncedEnd, planted};
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
 use crate::time::{Instant, Span};
@@ -21,7 +20,7 @@ pub(crate) const MARK_DELAY: Span = Span::millis(5);
 /// The syncs and reports of a log.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    /// See [`crate::extra::ExtraConfig::syncs_overlap`].
+    /// See [`crate::config::EngineConfig::syncs_overlap`].
     pub(super) overlap: bool,
     /// Whether every release that may open the log knows early segments.
     pub(super) allows_early: bool,
@@ -94,7 +93,7 @@ impl InFlight {
 }
 
 impl Wal {
-    /// See [`crate::extra::ExtraConfig::syncs_overlap`].
+    /// See [`crate::config::EngineConfig::syncs_overlap`].
     pub(crate) fn set_overlap(&mut self, overlap: bool) {
         self.syncs.overlap = overlap;
     }

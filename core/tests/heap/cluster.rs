@@ -112,9 +112,10 @@ impl Cluster {
             config.engine = engine;
             config.engines = ENGINES as u8;
             config.limits = limits.clone();
+            config.budget = budget;
             let ring = ring(&placement).with_eventual(KeyspaceSet(2));
             let recovery = Recovery::new(config, &placement, Seed::from_number(place as u64), &[]);
-            let recovery = recovery.with_ring(ring, Member::new(node)).with_budget(budget);
+            let recovery = recovery.with_ring(ring, Member::new(node));
             let mut out = Outputs::default();
             let engine = recovery.finish(cluster.now(), &mut out).expect("there are no files");
             cluster.engines.push((engine, VecDeque::new()));

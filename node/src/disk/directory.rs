@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use driftless_core::extra::SyncedEnd;
+use driftless_core::config::SyncedEnd;
 use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, EngineId, FileContent, FileId};
 use rustix::io::{Errno, pwritev, retry_on_intr};

@@ -32,7 +32,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftless_core::extra::SyncedEnd;
+use driftless_core::config::SyncedEnd;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
 

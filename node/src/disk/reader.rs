@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::{io, thread};
 
-use driftless_core::extra::DiskRead;
+use driftless_core::DiskRead;
 
 use super::{Disk, DiskQueue};
 use crate::inbox::Inbox;

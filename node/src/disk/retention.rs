@@ -17,8 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-use driftless_core::extra::AppliedFlush;
-use driftless_core::{EngineId, FileId, PartitionId, WallTime};
+use driftless_core::{AppliedFlush, EngineId, FileId, PartitionId, WallTime};
 
 use super::live::{names_in, unix_ms};
 use super::log_folder::{LogFolder, RETAINED};

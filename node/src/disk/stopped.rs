@@ -6,7 +6,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use driftless_core::extra::SyncedEnd;
+use driftless_core::config::SyncedEnd;
 use driftless_core::offline::Format;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use driftless_core::EngineId;
-use driftless_core::extra::SyncedEnd;
+use driftless_core::config::SyncedEnd;
 use tokio::time::Instant;
 
 use super::live::names_in;

@@ -11,11 +11,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use driftless_core::budget::Budget;
-use driftless_core::config::Fsync;
-use driftless_core::extra::{DiskRead, SyncedEnd};
+use driftless_core::config::{Fsync, SyncedEnd};
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Level;
-use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
+use driftless_core::{DiskBatch, DiskOp, DiskRead, FileId, Span, SyncToken};
 use tokio::sync::Notify;
 
 use super::synced::StoredEnd;
@@ -89,7 +88,7 @@ impl DiskQueue {
         Arc::new(Self::in_order(disk, KEEP_BYTES))
     }
 
-    /// The queues for [`driftless_core::Recovery::with_overlapping_syncs`].
+    /// The queues for [`driftless_core::config::EngineConfig::syncs_overlap`].
     pub(crate) fn overlapping(
         disk: Box<dyn Disk>,
         fsync: Fsync,

@@ -30,7 +30,6 @@ use tokio::sync::mpsc;
 pub use context::Context;
 pub(crate) use lobby::{Cause, Closes, Door, Lobby};
 
-pub use crate::compat::doors::*;
 use crate::inbox::{Inbox, Note};
 use crate::net::{self, BoundPort, Detached, Prelude};
 use crate::tls::Port;

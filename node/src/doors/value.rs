@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use driftless_core::command::Counting;
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value, json};
 
@@ -69,7 +69,7 @@ async fn find_collection(
         return Ok(None);
     };
     let Some(shape) = Shape::named(&name) else { return Ok(None) };
-    if matches!(shape, Shape::Plain(Kind::String)) {
+    if matches!(shape, Shape::Plain(Type::String)) {
         // It has replaced the collection meanwhile.
         let found = session.get_as(Counting::Uncounted, key).await?;
         return Ok(found.map(|(value, expiry)| (Found::Text(value), expiry)));
@@ -82,14 +82,14 @@ async fn find_collection(
     let expiry = match session.run_uncounted(&[b"PTTL", key]).await? {
         Answer::Integer(left @ 0..) => Expiry::After(Duration::from_millis(left.cast_unsigned())),
         // The key was deleted meanwhile.
-        Answer::Integer(-2) if matches!(shape, Shape::Plain(Kind::Stream)) => return Ok(None),
+        Answer::Integer(-2) if matches!(shape, Shape::Plain(Type::Stream)) => return Ok(None),
         _ => Expiry::Never,
     };
     let kind = match shape {
         Shape::Plain(kind) => kind,
         Shape::Module(_) => return shown_document(shape, &answer, expiry),
     };
-    if kind == Kind::Stream {
+    if kind == Type::Stream {
         return shown(kind, stream_to_json(answer), expiry);
     }
     let found = elements(answer).unwrap_or_default();
@@ -105,7 +105,7 @@ async fn find_collection(
 
 /// A collection, unless it has no JSON or a long one.
 fn shown(
-    kind: Kind,
+    kind: Type,
     json: Option<Value>,
     expiry: Expiry,
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
@@ -144,28 +144,28 @@ fn too_long(shape: Shape) -> CommandError {
 
 /// A collection as JSON. Elements are strings, and scores are numbers. `None` if an element is not
 /// UTF-8.
-fn to_json(kind: Kind, elements: Vec<Vec<u8>>) -> Option<Value> {
+fn to_json(kind: Type, elements: Vec<Vec<u8>>) -> Option<Value> {
     let texts = elements.into_iter().map(|element| String::from_utf8(element).ok());
     let mut texts = texts.collect::<Option<Vec<_>>>()?.into_iter();
     let pairs = std::iter::from_fn(|| texts.next().zip(texts.next()));
     Some(match kind {
-        Kind::Hash => {
+        Type::Hash => {
             let fields: Map<_, _> = pairs.map(|(name, text)| (name, Value::from(text))).collect();
             fields.into()
         }
-        Kind::SortedSet => {
+        Type::SortedSet => {
             // JSON has no infinite numbers.
             let score = |text: String| serde_json::from_str(&text).unwrap_or(Value::String(text));
             pairs.map(|(member, text)| json!({"member": member, "score": score(text)})).collect()
         }
-        Kind::String | Kind::List | Kind::Set | Kind::Stream => texts.collect(),
+        Type::String | Type::List | Type::Set | Type::Stream | Type::Json => texts.collect(),
     })
 }
 
 /// The entries of a stream as JSON. An entry may repeat a field, so its fields are an array.
 fn stream_to_json(answer: Answer) -> Option<Value> {
     let entry = |(id, words)| {
-        Some(json!({"id": String::from_utf8(id).ok()?, "fields": to_json(Kind::Stream, words)?}))
+        Some(json!({"id": String::from_utf8(id).ok()?, "fields": to_json(Type::Stream, words)?}))
     };
     entries(answer)?.into_iter().map(entry).collect()
 }
@@ -174,18 +174,18 @@ fn stream_to_json(answer: Answer) -> Option<Value> {
 mod tests {
     use super::*;
 
-    fn check(kind: Kind, elements: &[&str], wanted: &Value) {
+    fn check(kind: Type, elements: &[&str], wanted: &Value) {
         let elements = elements.iter().map(|element| element.as_bytes().to_vec()).collect();
         assert_eq!(to_json(kind, elements).as_ref(), Some(wanted));
     }
 
     #[test]
     fn each_type_has_its_json() {
-        check(Kind::List, &["b", "1", "b"], &json!(["b", "1", "b"]));
-        check(Kind::Set, &["a"], &json!(["a"]));
-        check(Kind::Hash, &["name", "Alice", "age", "30"], &json!({"name": "Alice", "age": "30"}));
+        check(Type::List, &["b", "1", "b"], &json!(["b", "1", "b"]));
+        check(Type::Set, &["a"], &json!(["a"]));
+        check(Type::Hash, &["name", "Alice", "age", "30"], &json!({"name": "Alice", "age": "30"}));
         let scored = json!([{"member": "a", "score": 1.5}, {"member": "b", "score": "inf"}]);
-        check(Kind::SortedSet, &["a", "1.5", "b", "inf"], &scored);
-        assert_eq!(to_json(Kind::Set, vec![b"\xff".to_vec()]), None);
+        check(Type::SortedSet, &["a", "1.5", "b", "inf"], &scored);
+        assert_eq!(to_json(Type::Set, vec![b"\xff".to_vec()]), None);
     }
 }

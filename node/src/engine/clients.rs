@@ -13,7 +13,7 @@ use std::sync::Arc;
 use driftless_core::command::connection::Buffered;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::{ClientId, Instant, Span, Standing};
-use driftless_recording::{ExtraInput, Input, RecordedTurn};
+use driftless_recording::{Input, RecordedTurn};
 use slab::Slab;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -410,7 +410,7 @@ impl Clients {
             turn.give(&Input::ClientBuffered(ClientId(id), client.reported.unwrap_or_default()));
             let sent = client.connection.as_mut().map(Connection::take_shared_sent);
             if let Some(count @ 1..) = sent {
-                turn.give_extra(&ExtraInput::SharedSent(ClientId(id), count));
+                turn.give(&Input::SharedSent(ClientId(id), count));
             }
         }
         self.resume = false;

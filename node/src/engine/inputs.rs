@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use driftless_core::command::connection::{NodeAddress, Saves};
-use driftless_core::extra::ReadToken;
 use driftless_core::ring::Level;
-use driftless_core::{EngineId, Liveness, NodeId, SecretOutcome, Span, SyncToken, WorkDone};
-use driftless_recording::{ExtraInput, Input, RecordedTurn};
+use driftless_core::{
+    EngineId, Liveness, NodeId, ReadToken, SecretOutcome, Span, SyncToken, WorkDone,
+};
+use driftless_recording::{Input, RecordedTurn};
 
 use crate::status::NodeStatus;
 
@@ -36,9 +37,9 @@ impl Inputs {
         }
         if let Some(addresses) = self.addresses.take() {
             turn.give(&Input::Addresses(addresses.to_vec()));
-            turn.give_extra(&ExtraInput::SentinelPorts(status.sentinel_ports()));
+            turn.give(&Input::SentinelPorts(status.sentinel_ports()));
             if let Some(zone) = status.machine_zone.wanted() {
-                turn.give_extra(&ExtraInput::Zone(zone));
+                turn.give(&Input::Zone(zone));
             }
         }
         if let Some(levels) = self.levels.take() {
@@ -57,7 +58,7 @@ impl Inputs {
             turn.work_done(done);
         }
         if let Some((token, bytes)) = self.read.take() {
-            turn.give_extra(&ExtraInput::DiskRead(token, bytes));
+            turn.give(&Input::DiskRead(token, &bytes));
         }
     }
 

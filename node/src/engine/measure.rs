@@ -4,11 +4,10 @@ use std::io::{self, ErrorKind};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use driftless_core::budget::{Holder, Report};
+use driftless_core::budget::{Heap, Holder, Report};
 use driftless_core::command::connection::Measured;
 use driftless_core::room::Capacity;
 use driftless_core::{Instant, Span};
-use driftless_recording::ExtraInput;
 
 use super::Driver;
 use super::recover::too_large;
@@ -84,8 +83,8 @@ impl Driver {
         &mut self,
         max_memory: u64,
         now: Instant,
-    ) -> [Option<ExtraInput>; 2] {
-        let report = self.memory_report(max_memory).map(ExtraInput::MemoryReport);
+    ) -> (Option<Box<Report>>, Option<Box<Heap>>) {
+        let report = self.memory_report(max_memory);
         let settings = &self.runtime_settings;
         let held = self.memory.held;
         // Keys that do not count towards `maxmemory` are known all the same.
@@ -100,7 +99,7 @@ impl Driver {
         });
         self.clients.measure_sockets(books.budget().share(Holder::Input), now);
         let news = heap.filter(|heap| heap.may_be_fragmented() || books.heap().may_be_fragmented());
-        [report, news.map(|heap| ExtraInput::Heap(Box::new(heap)))]
+        (report, news.map(Box::new))
     }
 
     /// Fails if the node cannot hold the keys that its logs demand.

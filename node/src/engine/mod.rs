@@ -38,11 +38,10 @@ use driftless_recording::{Input, Recorder};
 use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use io_threads::IoThreads;
-pub(crate) use recover::{RecoveryPlan, explain, lost_file, recover_recorded};
-pub use recover::{plant, recover};
+pub use recover::plant;
+pub(crate) use recover::{RecoveryPlan, explain, lost_file, recover};
 
 use crate::clock::Clock;
-pub use crate::compat::engine::*;
 use crate::disk::{AcceptedLoss, DiskQueue, FileReader};
 use crate::error::NodeError;
 use crate::events::PartitionChanges;
@@ -470,13 +469,17 @@ impl Driver {
         let measured = self.measure(now.mono);
         let capacity = self.capacity(now.mono);
         let memory = capacity.map(|capacity| self.memory_inputs(capacity.memory, now.mono));
+        let (report, heap) = memory.unwrap_or_default();
         self.recorder.turn(&mut self.engine, now, &mut self.out, |turn| {
             turn.give(&Input::Measured(measured));
             if let Some(capacity) = capacity {
                 turn.give(&Input::Capacity(capacity));
             }
-            for input in memory.iter().flatten().flatten() {
-                turn.give_extra(input);
+            if let Some(report) = report {
+                turn.give(&Input::MemoryReport(report));
+            }
+            if let Some(heap) = heap {
+                turn.give(&Input::Heap(heap));
             }
             for token in self.inputs.synced.drain(..) {
                 turn.give(&Input::DiskSynced(token));
@@ -507,7 +510,7 @@ impl Driver {
             self.capacity_due = Moment(0);
             self.clients.set_limits(self.runtime_settings.client_limits());
         }
-        if let Some(flush) = self.engine.extra_outputs().flush {
+        if let Some(flush) = self.out.flush {
             self.runtime_settings.retention().note_flush(self.id, flush);
         }
         self.disk.note_synced(self.engine.synced_end());
@@ -518,7 +521,7 @@ impl Driver {
         if let Err(error) = kept.and_then(allow).and_then(submit) {
             self.disk_error = Some(error);
         }
-        if let Some(read) = self.engine.extra_outputs().read {
+        if let Some(read) = self.out.read {
             self.reader.begin(read);
         }
         self.out.sends.drain(|node, bytes| {
@@ -545,7 +548,7 @@ impl Driver {
         for work in self.out.work.drain(..) {
             self.long_commands.run(&self.inbox, work);
         }
-        for client in &self.engine.extra_outputs().rdb_files {
+        for client in &self.out.rdb_files {
             self.clients.send_rdb_file_at_close(client.0, &self.inbox);
         }
         for client in self.out.closes.drain(..) {
@@ -553,7 +556,7 @@ impl Driver {
         }
         self.clients.threads.wake();
         if let Some(now) = self.out.shutdown.take() {
-            self.status.backups.wish_at_shutdown(self.engine.extra_outputs().final_save);
+            self.status.backups.wish_at_shutdown(self.out.final_save);
             // One is enough: if the channel is full, it holds one already.
             let _ = self.shutdown.try_send(now);
         }

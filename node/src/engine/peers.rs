@@ -6,7 +6,7 @@ use std::sync::Arc;
 use driftless_core::NodeId;
 use driftless_core::bytes::Malformed;
 use driftless_core::engine::END_OF_FRAMES;
-use driftless_recording::{ExtraInput, Input, RecordedTurn};
+use driftless_recording::{Input, RecordedTurn};
 use tokio::sync::oneshot;
 
 use super::arena::Arena;
@@ -139,7 +139,7 @@ impl Peers {
         }
         // A node that has connected since has started again.
         for node in self.refusals.drain(..).filter(|node| !self.by_node.contains_key(&node.0)) {
-            turn.give_extra(&ExtraInput::PeerRefused(node));
+            turn.give(&Input::PeerRefused(node));
         }
         for (&node, peer) in &self.by_node {
             turn.give(&Input::PeerUnsent(NodeId(node), peer.connection.unsent_len()));

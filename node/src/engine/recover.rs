@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::config::{EngineConfig, Flaw};
-use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
@@ -36,35 +35,9 @@ pub fn plant(flaw: Flaw) {
     _ = PLANTED.set(flaw);
 }
 
-/// Reads the files of an engine and continues from its last durable state. The error is one line
-/// that names the problem.
-pub fn recover(
-    config: EngineConfig,
-    placement: &Arc<Placement>,
-    ring: (Ring, Member),
-    seed: Seed,
-    disk: &mut dyn Disk,
-    clock: &mut Clock,
-) -> Result<(Engine, Outputs), String> {
-    let loading = Loading::new(config.engines.max(1));
-    let (first, me) = ring;
-    let plan = RecoveryPlan {
-        config,
-        extra: ExtraConfig::default(),
-        placement,
-        first,
-        me,
-        seed,
-        all_keys: &AtomicUsize::new(0),
-        loading: &loading,
-    };
-    recover_recorded(plan, disk, clock, &mut Recorder::default())
-}
-
 /// What the recovery of an engine knows before it reads a file.
 pub(crate) struct RecoveryPlan<'a> {
     pub(crate) config: EngineConfig,
-    pub(crate) extra: ExtraConfig,
     pub(crate) placement: &'a Arc<Placement>,
     /// The ring with which the cluster was founded.
     pub(crate) first: Ring,
@@ -75,21 +48,21 @@ pub(crate) struct RecoveryPlan<'a> {
     pub(crate) loading: &'a Loading,
 }
 
-/// Like [`recover`], and gives the recorder all that is read.
-pub(crate) fn recover_recorded(
+/// Reads the files of an engine and continues from its last durable state. The recorder gets all
+/// that is read. The error is one line that names the problem.
+pub(crate) fn recover(
     plan: RecoveryPlan<'_>,
     disk: &mut dyn Disk,
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
-    let RecoveryPlan { mut config, mut extra, placement, first, me, seed, all_keys, loading } =
-        plan;
+    let RecoveryPlan { mut config, placement, first, me, seed, all_keys, loading } = plan;
     let listing = list(disk)?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
-    extra.synced_end = disk.synced_end();
+    config.synced_end = disk.synced_end();
     let limits = &mut config.limits;
-    let budget = extra.budget;
+    let budget = config.budget;
     limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
     // Recovery reads a segment at once.
     limits.segment_bytes =
@@ -104,8 +77,7 @@ pub(crate) fn recover_recorded(
     });
     let id = config.engine;
     let engines = usize::from(config.engines.max(1));
-    let recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
-    let mut recovery = recorder.with_extra(recovery, extra);
+    let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();

@@ -49,6 +49,9 @@ impl Driver {
             if let Event::SnapshotInstalled { .. } = event {
                 self.runtime_settings.retention().ledger.note_gap(crate::clock::wall());
             }
+            if let Event::Flush(flush) = &event {
+                self.runtime_settings.retention().ledger.note_flush(self.status.node, flush);
+            }
             if let Event::PeerMalformed { from } = event {
                 self.peers.lose(from);
             }
@@ -68,10 +71,6 @@ impl Driver {
                 self.status.users_changed.notify_one();
             }
             events::report(Some(self.id), &event, &self.status);
-        }
-        for event in &self.engine.extra_outputs().events {
-            self.runtime_settings.retention().ledger.note_event(self.status.node, event);
-            events::report_extra(event, &self.status);
         }
         self.changes.report_in_time(self.id, now, &self.status);
     }

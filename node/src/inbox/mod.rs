@@ -8,9 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use driftless_core::command::connection::{NodeAddress, Saves};
-use driftless_core::extra::ReadToken;
 use driftless_core::ring::Level;
-use driftless_core::{EngineId, Liveness, NodeId, SecretOutcome, SyncToken, WorkDone};
+use driftless_core::{EngineId, Liveness, NodeId, ReadToken, SecretOutcome, SyncToken, WorkDone};
 use tokio::io::DuplexStream;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 

@@ -55,7 +55,6 @@ pub(crate) use membership::begin as first_membership;
 pub use order::found;
 pub use vetting::REMOVED;
 
-pub use crate::compat::link::*;
 use crate::disk::Found;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};

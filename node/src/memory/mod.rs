@@ -77,8 +77,8 @@ impl Memory {
 
     /// What the whole node holds. `max_memory` is the limit in effect for keys.
     pub(crate) fn report(&self, max_memory: u64) -> Report {
-        let mut report = Report::default();
-        report.budget = self.budget.with_share(Holder::Keys, max_memory as usize);
+        let budget = self.budget.with_share(Holder::Keys, max_memory as usize);
+        let mut report = Report { budget, ..Report::default() };
         for &(held, evicted) in lock(&self.engines).iter() {
             report.held = report.held.plus(held);
             report.evicted_clients += evicted;

@@ -51,7 +51,6 @@ pub(crate) use sim::{
     unix_path, watch_disconnect,
 };
 
-pub use crate::compat::net::*;
 pub(crate) use crate::system::Buffered;
 pub(crate) use linger::linger;
 pub(crate) use prelude::Prelude;

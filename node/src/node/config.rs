@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use driftless_core::budget::Budget;
 use driftless_core::cluster::ClusterConfig;
-use driftless_core::config::{Bug, EngineConfig, Limits, Reads, Server};
-use driftless_core::extra::{ClientSettings, ExtraConfig};
+use driftless_core::config::{Bug, ClientSettings, EngineConfig, Limits, Server};
 use driftless_core::placement::{Colocation, Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
@@ -22,49 +20,56 @@ use crate::{clock, disk, gossip, net};
 /// Each subscriber gets a copy of a smaller message: that costs little more than a reference.
 const SHARES_FROM: usize = 1 << 10;
 
+/// The configuration of an engine, as far as its files depend on it.
 pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
     EngineConfig {
-        cluster: settings.shared.cluster_id(),
-        node: settings.node,
         engine,
         engines: settings.shared.engines,
         secret: settings.hash_secret(),
         limits: Limits { shares_entries: true, ..Bounds::of(settings).limits() },
         timing: settings.timing.clone(),
-        reads: Reads::default(),
         fsync: settings.own.fsync,
         server: server.clone(),
         accept_loss: settings.accept_loss,
-        bug: Bug::None,
+        ..EngineConfig::new(settings.shared.cluster_id(), settings.node)
     }
 }
 
-/// The further configuration of an engine with this budget.
-pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> ExtraConfig {
+/// The same for an engine that serves clients. Its start adds the budget.
+pub(super) fn serving(
+    settings: &Settings,
+    extras: &Extras,
+    server: &Server,
+    id: EngineId,
+) -> EngineConfig {
+    EngineConfig {
+        syncs_overlap: true,
+        shares_from: Some(SHARES_FROM),
+        clients: Some(clients(settings, extras)),
+        shortest_lease: Some(Span::millis(extras.shortest_lease_ms)),
+        reads_files: true,
+        ordered_keyspaces: extras.ordered_keyspaces,
+        ..engine(settings, server, id)
+    }
+}
+
+fn clients(settings: &Settings, extras: &Extras) -> ClientSettings {
     let own = &settings.own;
-    let mut clients = ClientSettings::default();
-    clients.memory_bytes = extras.maxmemory_clients.0;
-    clients.timeout_s = own.client_timeout.into();
-    clients.ordered_pipelines = extras.ordered_pipelines;
-    clients.slow_from_us = own.slowlog_log_slower_than.0.into();
-    clients.slow_entries = own.slowlog_max_len.into();
-    clients.spike_from_ms = own.latency_monitor_threshold.into();
-    clients.master_name.clone_from(&own.sentinel_master_name);
-    clients.sentinel_port = extras.sentinel_port;
-    clients.cluster_pubsub = extras.cluster_pubsub;
-    clients.cluster_stale_reads = extras.cluster_stale_reads;
-    clients.force_maint_notifications = extras.force_maint_notifications;
-    clients.cluster_wide_clients = extras.cluster_wide_clients;
-    clients.withhold_moving = extras.withhold_moving;
-    let mut extra = ExtraConfig::default();
-    extra.budget = budget;
-    extra.syncs_overlap = true;
-    extra.clients = Some(clients);
-    extra.reads_files = true;
-    extra.shares_from = Some(SHARES_FROM);
-    extra.shortest_lease = Some(Span::millis(extras.shortest_lease_ms));
-    extra.ordered_keyspaces = extras.ordered_keyspaces;
-    extra
+    ClientSettings {
+        memory_bytes: extras.maxmemory_clients.0,
+        timeout_s: own.client_timeout.into(),
+        ordered_pipelines: extras.ordered_pipelines,
+        slow_from_us: own.slowlog_log_slower_than.0.into(),
+        slow_entries: own.slowlog_max_len.into(),
+        spike_from_ms: own.latency_monitor_threshold.into(),
+        master_name: own.sentinel_master_name.clone(),
+        sentinel_port: extras.sentinel_port,
+        cluster_pubsub: extras.cluster_pubsub,
+        cluster_stale_reads: extras.cluster_stale_reads,
+        force_maint_notifications: extras.force_maint_notifications,
+        cluster_wide_clients: extras.cluster_wide_clients,
+        withhold_moving: extras.withhold_moving,
+    }
 }
 
 /// The facts about this process that clients can ask for.

@@ -20,7 +20,7 @@ use super::{Node, config};
 use crate::backup;
 use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
-use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive_recorded, recover_recorded};
+use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive_recorded, recover};
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
@@ -83,7 +83,7 @@ impl Node {
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {
                 node: self.clone(),
-                config: config::engine(&self.settings, &server, id),
+                config: config::serving(&self.settings, &self.extras, &server, id),
                 placement: placement.clone(),
                 seed: config::engine_seed(seed, id),
                 port,
@@ -172,14 +172,12 @@ impl StartingEngine {
         // The recovery reports a directory that cannot be listed.
         let files = self.disk.list().unwrap_or_default();
         runtime_settings.capacities.note_files(id, files.iter().map(|(_, bytes)| bytes).sum());
-        let budget = runtime_settings.capacities.budget().of_engine(inboxes.len());
+        self.config.budget = runtime_settings.capacities.budget().of_engine(inboxes.len());
         let mut loss = AcceptedLoss::read(&settings.own.data_dir, id);
-        let mut extra = config::extra(&settings, &extras, budget);
-        extra.salvages = loss.is_pending();
+        self.config.salvages = loss.is_pending();
         let mut clock = Clock::new();
         let plan = RecoveryPlan {
             config: self.config,
-            extra,
             placement: &self.placement,
             me: config::member(&settings, &extras),
             first: config::first_ring(&settings, &self.placement),
@@ -191,8 +189,7 @@ impl StartingEngine {
         let recorder = &mut self.recorder;
         let refusal =
             |problem| NodeError::Log { path: settings.own.data_dir.clone(), engine: id.0, problem };
-        let (engine, outputs) =
-            recover_recorded(plan, disk, &mut clock, recorder).map_err(refusal)?;
+        let (engine, outputs) = recover(plan, disk, &mut clock, recorder).map_err(refusal)?;
         if settings.accept_loss {
             loss.accept(&outputs.events);
         } else {

@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driftless_core::extra::FinalSave;
+use driftless_core::FinalSave;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 

@@ -39,7 +39,6 @@ pub use tls::{TlsFiles, TlsSettings};
 pub use units::parse_duration;
 pub use value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 
-pub use crate::compat::settings::*;
 use crate::error::NodeError;
 use crate::log;
 use table::{GRPC_PORT, HTTP_PORT, LINES_PORT, NODE_PORT};

@@ -8,10 +8,8 @@ use std::sync::LazyLock;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use driftless_core::cluster::GossipTiming;
-use driftless_core::config::{Fsync, Timing};
-use driftless_core::extra::PubSubScope;
-use driftless_core::placement::KeyspaceSet;
-use driftless_core::placement::{SLOTS, WEIGHT_MAX};
+use driftless_core::config::{Fsync, PubSubScope, Timing};
+use driftless_core::placement::{KeyspaceSet, SLOTS, WEIGHT_MAX};
 use driftless_core::ring::{self, MOST_COPIES, NodeRole};
 use driftless_core::room::Policy;
 use driftless_core::start::Founding;

@@ -4,8 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser as _, ValueParser};
-use driftless_core::config::Fsync;
-use driftless_core::extra::PubSubScope;
+use driftless_core::config::{Fsync, PubSubScope};
 use driftless_core::ids::{KEYSPACES, Keyspace};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::NodeRole;

@@ -2,8 +2,8 @@
 
 use std::sync::Mutex;
 
+use driftless_core::FinalSave;
 use driftless_core::command::connection::Saves;
-use driftless_core::extra::FinalSave;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 

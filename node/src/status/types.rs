@@ -18,7 +18,7 @@ impl ModuleKeys {
         for row in MODULE_TYPES {
             let views = engine.known_partitions().filter_map(|partition| engine.view(partition));
             let led = views.filter(|view| view.role == Role::Leader);
-            let keys = led.map(|view| view.store().len_of_type(row.value_type)).sum();
+            let keys = led.map(|view| view.store().len_of(row.value_type)).sum();
             lock(&self.0).insert((id, row.value_type), keys);
         }
     }

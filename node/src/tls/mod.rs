@@ -28,7 +28,6 @@ pub use pem::Pem;
 pub(crate) use refusal::Refusal;
 pub use refusal::with_remedy;
 
-pub use crate::compat::tls::*;
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
 use crate::settings::{ExtraFlags, Extras, Settings, TlsSettings};

@@ -1,6 +1,6 @@
 //! Draws the settings of `CONFIG` that decide how a node treats its clients.
 
-use driftless_core::extra::{ClientSettings, PubSubScope};
+use driftless_core::config::{ClientSettings, PubSubScope};
 use driftless_core::rng::Chance;
 
 use super::pick;

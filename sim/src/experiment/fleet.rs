@@ -11,7 +11,6 @@ use cpu_time::ThreadTime;
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
 use driftless_core::config::{Bug, EngineConfig};
 use driftless_core::engine::{frames, kind_of_frame};
-use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::{Level, Member, Ring, Settings};
@@ -98,8 +97,12 @@ impl Node {
 }
 
 impl Fleet {
-    /// Founds a cluster.
-    pub(super) fn new(nodes: u32, partitions: u32, extra: &ExtraConfig) -> (Self, Arc<Placement>) {
+    /// Founds a cluster. `configure` may change the defaults of each engine.
+    pub(super) fn new(
+        nodes: u32,
+        partitions: u32,
+        configure: fn(&mut EngineConfig),
+    ) -> (Self, Arc<Placement>) {
         let ids = || (1..=nodes).map(NodeId);
         let sites: Vec<Site> =
             ids().map(|node| Site { node, weight: 100, zone: node.0 % ZONES }).collect();
@@ -120,8 +123,10 @@ impl Fleet {
         };
         for id in ids() {
             let seed = Seed::from_number(id.0.into());
-            let recovery = Recovery::new(EngineConfig::new(CLUSTER, id), &placement, seed, &[]);
-            let recovery = recovery.with_ring(ring.clone(), member(id)).with_extra(extra.clone());
+            let mut config = EngineConfig::new(CLUSTER, id);
+            configure(&mut config);
+            let recovery = Recovery::new(config, &placement, seed, &[]);
+            let recovery = recovery.with_ring(ring.clone(), member(id));
             fleet.nodes.push(Node {
                 id,
                 up: true,

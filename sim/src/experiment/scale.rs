@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use driftless_core::NodeId;
-use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::Placement;
 
 use super::fleet::{Fleet, Node, ZONES};
@@ -39,7 +38,7 @@ pub struct Figures {
 
 /// Runs the experiment. `Err` says what has never happened.
 pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figures, &'static str> {
-    let (mut fleet, placement) = Fleet::new(nodes, partitions, &ExtraConfig::default());
+    let (mut fleet, placement) = Fleet::new(nodes, partitions, |_| ());
     let founded = |node: &Node| node.engine.ring().is_settled();
     let knows_all = |node: &Node| node.gossip.members().size_hint().0 == nodes as usize;
     fleet

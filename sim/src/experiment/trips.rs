@@ -4,7 +4,6 @@
 //! Links are slow, and all else is quick. So the time of a request tells its round trips.
 
 use driftless_core::budget::Budget;
-use driftless_core::extra::ExtraConfig;
 use driftless_core::resp::{Value, decode};
 use driftless_core::ring::Level;
 use driftless_core::{NodeId, PartitionId, Role, Span};
@@ -129,10 +128,10 @@ fn request(
 
 /// Starts a cluster with the settings of real nodes.
 fn start(nodes: u32, partitions: u32) -> Result<Fleet, String> {
-    let mut extra = ExtraConfig::default();
-    extra.budget = Budget::of_process(4 << 30);
-    extra.shortest_lease = Some(Span::millis(100));
-    let (mut fleet, _) = Fleet::new(nodes, partitions, &extra);
+    let (mut fleet, _) = Fleet::new(nodes, partitions, |config| {
+        config.budget = Budget::of_process(4 << 30);
+        config.shortest_lease = Some(Span::millis(100));
+    });
     let founded = |node: &Node| node.engine.ring().is_settled();
     fleet.run(PATIENCE, |all| all.iter().all(founded)).ok_or("the cluster is not founded")?;
     fleet.upgrade();

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::extra::ExtraConfig;
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, FileId, NodeId, Outline, PartitionId, Recovery, Scans, Term};
 
@@ -63,10 +62,11 @@ impl Context<'_> {
         hard_states_only: bool,
     ) -> Option<Recovery> {
         let at = node.0 as usize - 1;
-        let config = self.machines.engine_config(at, thread.0 as usize, self.options);
+        let mut config = self.machines.engine_config(at, thread.0 as usize, self.options);
         // Most of the log is unchanged since it was last read. A real start reads all of it.
         let mut known = std::mem::take(self.machines.scans(node, thread));
         let disk = &mut self.machines.nodes[at].threads[thread.0 as usize].disk;
+        config.synced_end = disk.synced_end;
         if disk.has_changed() {
             known = Scans::default();
         }
@@ -75,8 +75,7 @@ impl Context<'_> {
             listing.retain(|(file, _)| matches!(file, FileId::Segment(_)));
         }
         let recovery =
-            Recovery::new(config, &self.machines.placement, Seed::from_number(1), &listing)
-                .with_extra(extra_for(disk));
+            Recovery::new(config, &self.machines.placement, Seed::from_number(1), &listing);
         let mut recovery = if hard_states_only {
             recovery.hard_states_only(known)
         } else {
@@ -98,10 +97,10 @@ impl Machines {
         thread: EngineId,
         options: &Options,
     ) -> Option<BTreeMap<PartitionId, Outline>> {
-        let config = self.engine_config(node.0 as usize - 1, thread.0 as usize, options);
+        let mut config = self.engine_config(node.0 as usize - 1, thread.0 as usize, options);
+        config.synced_end = disk.synced_end;
         let seed = Seed::from_number(1);
-        let recovery = Recovery::new(config, &self.placement, seed, &disk.listing())
-            .with_extra(extra_for(disk));
+        let recovery = Recovery::new(config, &self.placement, seed, &disk.listing());
         let mut recovery = recovery.outlines_only(Scans::default());
         while let Some(file) = recovery.wants() {
             recovery.feed(disk.read(file)).ok()?;
@@ -128,11 +127,4 @@ impl Machines {
     fn scans(&mut self, node: NodeId, thread: EngineId) -> &mut Scans {
         &mut self.nodes[node.0 as usize - 1].threads[thread.0 as usize].scans
     }
-}
-
-/// All that a reading of a disk needs beside its files.
-fn extra_for(disk: &Disk) -> ExtraConfig {
-    let mut extra = ExtraConfig::default();
-    extra.synced_end = disk.synced_end;
-    extra
 }

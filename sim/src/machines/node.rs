@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 
 use driftless_core::cluster::Cluster;
-use driftless_core::extra::ReadToken;
 use driftless_core::{
-    ClientId, Engine, EngineId, Instant, Liveness, NodeId, Now, Scans, SecretOutcome, SyncToken,
-    WorkDone,
+    ClientId, Engine, EngineId, Instant, Liveness, NodeId, Now, ReadToken, Scans, SecretOutcome,
+    SyncToken, WorkDone,
 };
 
 use crate::check::message_loop::Chain;

@@ -1,7 +1,6 @@
 //! The settings of a process, its pauses and its graceful shutdown.
 
-use driftless_core::config::{Bug, EngineConfig, Fsync, Server};
-use driftless_core::extra::ClientSettings;
+use driftless_core::config::{Bug, ClientSettings, EngineConfig, Fsync, Server};
 use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
@@ -73,8 +72,6 @@ impl Machines {
         options: &Options,
     ) -> EngineConfig {
         let config = EngineConfig {
-            cluster: CLUSTER,
-            node: NodeId(node as u32 + 1),
             engine: EngineId(thread as u8),
             engines: options.engines,
             secret: 0x0DD5_EC2E,
@@ -85,6 +82,7 @@ impl Machines {
             server: Server { run_id: self.run_id(node), ..Server::default() },
             accept_loss: self.nodes[node].accepts_loss || options.phases.accepts_loss,
             bug: options.bug,
+            ..EngineConfig::new(CLUSTER, NodeId(node as u32 + 1))
         };
         if !options.settings_differ {
             return config;

@@ -1,9 +1,8 @@
 //! The thread that reads files for a running engine. A bad read returns nothing, too little, wrong
 //! bits, or the bytes of another place.
 
-use driftless_core::FileId;
-use driftless_core::extra::{DiskRead, ExtraEvent};
 use driftless_core::rng::Chance;
+use driftless_core::{DiskRead, Event, FileId, Outputs};
 
 use crate::check::catches_up;
 use crate::machines::Context;
@@ -30,16 +29,15 @@ pub(crate) struct Reader {
 }
 
 impl Context<'_> {
-    /// Carries out the further outputs of an engine's turn.
-    pub(crate) fn carry_out_extra(&mut self, node: usize, thread: usize) {
-        let Some(engine) = &self.machines.nodes[node].threads[thread].engine else { return };
-        let extra = engine.extra_outputs();
-        let read = extra.read;
-        let events = extra.events.clone();
-        for event in &events {
+    /// Follows the feeds of a turn, and begins its read.
+    pub(crate) fn carry_out_read(&mut self, node: usize, thread: usize, out: &Outputs) {
+        if self.machines.nodes[node].threads[thread].engine.is_none() {
+            return;
+        }
+        for event in &out.events {
             self.note_feed(node, thread, event);
         }
-        let Some(read) = read else { return };
+        let Some(read) = out.read else { return };
         self.hash.number(tag::READ, read.offset);
         let machine = &mut self.machines.nodes[node];
         let settings = &self.options.disk;
@@ -70,17 +68,17 @@ impl Context<'_> {
         self.machines.input(node, thread, Input::Read(read.token, bytes));
     }
 
-    fn note_feed(&mut self, node: usize, thread: usize, event: &ExtraEvent) {
+    fn note_feed(&mut self, node: usize, thread: usize, event: &Event) {
         let place = &self.machines.nodes[node].threads[thread];
         let name = node + 1;
         match *event {
-            ExtraEvent::LogSending { partition, to, .. } => {
+            Event::LogSending { partition, to, .. } => {
                 Rare::FedFromLogFiles.count();
                 let id = partition.0;
                 let to = to.0;
                 tell!(self, Party::node(node), Kind::Engine, "p{id} sends its log files to n{to}");
             }
-            ExtraEvent::FeedLacksDisk { partition, to, .. } => {
+            Event::FeedLacksDisk { partition, to, .. } => {
                 let room = place.engine.as_ref().and_then(driftless_core::Engine::room);
                 let is_limited = room.is_some() || self.options.limits.volume_bytes < u64::MAX;
                 let id = partition.0;
@@ -91,7 +89,7 @@ impl Context<'_> {
                     self.report_violation(catches_up::NAME, what);
                 }
             }
-            ExtraEvent::ReadFailed { file, offset, .. } => {
+            Event::ReadFailed { file, offset, .. } => {
                 Rare::ReadFailed.count();
                 let has_cause = place.reader.has_failed || place.disk.was_damaged();
                 tell!(self, Party::node(node), Kind::Engine, "cannot read {file:?} at {offset}");

@@ -156,8 +156,7 @@ impl Stream {
                         Kind::Violation,
                         format_args!("{what}"),
                     );
-                    let mut details = tracer::details(&played);
-                    details.extend(tracer::extra_details(player));
+                    let details = tracer::details(&played);
                     self.replayed.stop = Some(Stop::Differs { at, what, details });
                 }
             }

@@ -234,6 +234,9 @@ pub(super) fn details(played: &Played<'_>) -> Vec<String> {
             Entry::Input(Input::Handoff(from, bytes)) => {
                 inputs.push(format!("engine {}: {}", from.0, kinds(bytes)));
             }
+            Entry::Input(Input::DiskRead(_, bytes)) => {
+                inputs.push(format!("a read of {} bytes", bytes.len()));
+            }
             Entry::Input(Input::SecretsDone(..)) => inputs.push("checked passwords".into()),
             // Nearly every turn has these.
             Entry::Input(Input::Measured(_) | Input::PeerUnsent(_, 0)) => {}
@@ -270,14 +273,6 @@ pub(super) fn details(played: &Played<'_>) -> Vec<String> {
         }
     }
     [listed("input", &inputs), listed("output", &outputs)].concat()
-}
-
-/// The further inputs and events of the latest turn, as lines.
-pub(super) fn extra_details(player: &Player<impl BufRead>) -> Vec<String> {
-    let Produced::Engine(engine, _) = player.produced() else { return Vec::new() };
-    let inputs: Vec<_> = player.extra_inputs().iter().map(|it| format!("{it:?}")).collect();
-    let events: Vec<_> = engine.extra_outputs().events.iter().map(|it| format!("{it:?}")).collect();
-    [listed("input", &inputs), listed("output", &events)].concat()
 }
 
 fn listed(word: &str, lines: &[String]) -> Vec<String> {

@@ -14,6 +14,20 @@ pub(super) fn record(at: Time, node: NodeId, event: &Event) -> Record {
     Record { at, party: Party::Node(node), kind, partition, peer, text }
 }
 
+/// Whether an event gets a record. The world tells of feeds itself, and of the commands of clients.
+pub(super) fn is_traced(event: &Event) -> bool {
+    !matches!(
+        event,
+        Event::LogSending { .. }
+            | Event::FeedLacksDisk { .. }
+            | Event::ReadFailed { .. }
+            | Event::Rise(_)
+            | Event::Flush(_)
+            | Event::ClientEvicted { .. }
+            | Event::PasswordOverridden
+    )
+}
+
 fn kind_of(event: &Event) -> Kind {
     match event {
         Event::Campaigning { .. } => Kind::Role(Some(Role::Candidate)),
@@ -91,7 +105,7 @@ fn peer_of(event: &Event) -> Option<Party> {
 }
 
 /// An event as a line of a trace.
-pub fn describe(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     match *event {
         Event::Campaigning { partition: p, term } => {
             format!("p{} campaigns in term {}", p.0, term.0)
@@ -210,11 +224,6 @@ fn describe_relay(node: NodeId, relay: Option<NodeId>) -> String {
         Some(relay) => format!("hears n{} through n{}", node.0, relay.0),
         None => format!("hears n{} directly again", node.0),
     }
-}
-
-/// The same, but nothing for what engines do at each change of the ring, or in each round.
-pub fn describe_unless_routine(event: &Event) -> Option<String> {
-    (!is_routine(event)).then(|| describe(event))
 }
 
 fn is_routine(event: &Event) -> bool {

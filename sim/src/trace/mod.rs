@@ -18,7 +18,6 @@ use driftless_core::{Event, NodeId};
 
 use crate::queue::{MS, Time};
 
-pub use events::{describe, describe_unless_routine};
 pub use filter::Filter;
 use flights::Flights;
 pub(crate) use frames::on_one_line;
@@ -131,7 +130,7 @@ impl Trace {
     /// Adds an event of an engine or of a membership machine.
     #[inline]
     pub fn event(&mut self, at: Time, node: NodeId, event: &Event) {
-        if self.enabled {
+        if self.enabled && events::is_traced(event) {
             self.add(events::record(at, node, event));
         }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::resp::{Value, decode};
-use driftless_core::store::{Kind, Store};
+use driftless_core::store::{Store, Type};
 use driftless_core::{Key, Keyspace};
 
 use crate::check::eventual::EventualBackup;
@@ -89,7 +89,7 @@ impl Reading {
                 self.eventual.add(&pages, Key { keyspace, name });
                 self.crossing.add(name, value.content);
                 let account =
-                    value.items(Kind::List).ok().filter(|_| name.starts_with(PREFIX.as_bytes()));
+                    value.items(Type::List).ok().filter(|_| name.starts_with(PREFIX.as_bytes()));
                 for write in account.iter().flat_map(|account| account.iter()) {
                     self.backup.add(number_in(write));
                 }

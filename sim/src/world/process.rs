@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use driftless_core::config::{Bug, Flaw, Fsync, Timing};
-use driftless_core::extra::ExtraConfig;
+use driftless_core::config::{Bug, EngineConfig, Flaw, Fsync, Timing};
 use driftless_core::ids::Keyspace;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::rng::{Chance, Seed};
@@ -74,8 +73,7 @@ impl World {
 
     /// Recovers an engine from its disk.
     fn recover(&mut self, node: usize, thread: usize) {
-        let config = self.machines.engine_config(node, thread, &self.options);
-        let extra = self.extra_config(node, thread, &config.timing);
+        let config = self.config_to_run(node, thread);
         let machine = &mut self.machines.nodes[node];
         let number = self.options.seed.rotate_left(17)
             ^ (node as u64 + 1) << 48
@@ -92,7 +90,7 @@ impl World {
         let listing = state.disk.written_listing();
         let seed = Seed::from_number(number);
         state.shared_sent.clear();
-        let mut recovery = Recovery::new(config, placement, seed, &listing).with_extra(extra);
+        let mut recovery = Recovery::new(config, placement, seed, &listing);
         if let Some(elastic) = &self.options.elastic {
             let first = self.machines.rings.first().clone();
             let first = if machine.joined { first.for_newcomer() } else { first };
@@ -139,25 +137,27 @@ impl World {
         self.turns.out = Some(out);
     }
 
-    fn extra_config(&self, node: usize, thread: usize, timing: &Timing) -> ExtraConfig {
+    /// The configuration of an engine that takes turns. A mere reading of its disk needs less.
+    fn config_to_run(&self, node: usize, thread: usize) -> EngineConfig {
         let limits = &self.options.limits;
-        let mut extra = ExtraConfig::default();
-        extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
-        extra.clients = self.machines.client_settings(node, &self.options);
-        extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
-        extra.reads_files = extra.syncs_overlap;
-        extra.shares_from = limits.shares_entries.then_some(SHARES_FROM);
+        let mut config = self.machines.engine_config(node, thread, &self.options);
+        config.budget = within_budget::limit(within_budget::of_process(limits), limits);
+        config.clients = self.machines.client_settings(node, &self.options);
+        config.syncs_overlap = self.options.disk.snapshot_sync() > 0;
+        config.reads_files = config.syncs_overlap;
+        config.shares_from = limits.shares_entries.then_some(SHARES_FROM);
         // Other leases keep their length, so that faults can aim at their end.
-        extra.shortest_lease = (timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
-        extra.synced_end = self.machines.nodes[node].threads[thread].disk.synced_end;
+        config.shortest_lease =
+            (config.timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
+        config.synced_end = self.machines.nodes[node].threads[thread].disk.synced_end;
         // Most runs of a node keep their names in order, so a page has steps of both kinds.
         let run = node + self.machines.nodes[node].boot as usize;
         if self.options.workload.transaction_mix().ordered_names && !run.is_multiple_of(4) {
             let keyspaces = KEYSPACES.into_iter().chain([INDEXED]).map(Keyspace);
-            extra.ordered_keyspaces = keyspaces.fold(KeyspaceSet(0), KeyspaceSet::with);
+            config.ordered_keyspaces = keyspaces.fold(KeyspaceSet(0), KeyspaceSet::with);
         }
-        extra.flaw = crate::planted::flaws::planted();
-        extra
+        config.flaw = crate::planted::flaws::planted();
+        config
     }
 
     /// From now on all nodes speak the newest level.

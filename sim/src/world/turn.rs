@@ -281,7 +281,7 @@ impl World {
             self.nemesis.watch_append(node, &mut context!(self));
             context!(self).carry_out_disk(node, thread, &out.disk);
         }
-        context!(self).carry_out_extra(node, thread);
+        context!(self).carry_out_read(node, thread, out);
         let wake = out.wake_at.map(|(at, _)| at);
         self.hash.number(tag::WAKE, wake.map_or(0, |at| at.0));
         self.machines.nodes[node].threads[thread].wake = wake;

@@ -28,7 +28,6 @@ const LAYERS: [(&str, &[&str]); 6] = [
         &[
             "dots",
             "entry",
-            "extra",
             "message",
             "peers",
             "placement",
@@ -128,7 +127,7 @@ const CORE: ImportRule = ImportRule {
     layers: &LAYERS,
     vocabulary: 2,
     neighbours: &NEIGHBOURS,
-    except: &["compat", "lib"],
+    except: &["lib"],
 };
 
 const NODE: ImportRule = ImportRule {
@@ -136,7 +135,7 @@ const NODE: ImportRule = ImportRule {
     layers: &NODE_LAYERS,
     vocabulary: 0,
     neighbours: &[],
-    except: &["app", "compat", "lib", "main"],
+    except: &["app", "lib", "main"],
 };
 
 /// The tools that play a world are outside the rule. So are `planted`, which has one such tool, and
@@ -207,8 +206,7 @@ impl ImportRule {
                 wrong.push(format!("{path}: `{module}` has no layer"));
             }
             for (line, to) in source.crate_paths() {
-                // Each module exports its own former names.
-                if to != "compat" && !self.may_import(&module, &to) {
+                if !self.may_import(&module, &to) {
                     wrong.push(format!("{path}:{line}: `{module}` may not import `{to}`"));
                 }
             }

@@ -14,7 +14,7 @@ use crate::command::across::call::{Action, Unrun, take_keyspace};
 use crate::command::run::Applying;
 use crate::ids::Key;
 use crate::rope::{Bytes, Rope};
-use crate::store::{Content, Kind, Store, Type, Version, retime};
+use crate::store::{Content, Store, Type, Version, retime};
 use crate::time::WallTime;
 
 /// Two logs agree on the time if their locks are at most this much further apart than the *gap*,
@@ -80,12 +80,12 @@ pub(super) fn make(
                 Action::CopyRight => list.at(list.len() - 1),
                 _ => None,
             };
-            let list = stub.collect(Kind::List, |new| new.push(element.unwrap_or_default()));
+            let list = stub.collect(Type::List, |new| new.push(element.unwrap_or_default()));
             stub.set_items(key, &list, version);
         }
         Content::Items(set) if set.value_type() == Type::Set => {
             let other: &[u8] = if member.is_empty() { b"-" } else { b"" };
-            let set = stub.collect(Kind::Set, |new| new.put(set.find(member).unwrap_or(other)));
+            let set = stub.collect(Type::Set, |new| new.put(set.find(member).unwrap_or(other)));
             stub.set_items(key, &set, version);
         }
         // No command tells the remaining types apart without reading the value.
@@ -170,7 +170,7 @@ mod tests {
         for page in [16, 4096] {
             let mut store = Store::with_layout(1, 0, page);
             let mut out = Vec::new();
-            store.edit(key, Kind::Set, None, version, &mut |set| {
+            store.edit(key, Type::Set, None, version, &mut |set| {
                 (100_000_000..100_000_500).for_each(|id: u32| set.put(id.to_string().as_bytes()));
             });
             let made = make((Action::CopySmall, key, b""), (&store, applying), 32_000, &mut out);

@@ -19,7 +19,7 @@ use crate::command::transaction::Queued;
 use crate::ids::Key;
 use crate::resp::Reply;
 use crate::rope::Bytes;
-use crate::store::{Content, Kind, Store};
+use crate::store::{Content, Store, Type};
 
 /// A union is missing, because it is no smaller than any of its sources.
 const SELECTING: [&str; 9] = [
@@ -96,7 +96,7 @@ pub(super) fn replace(
     let mut scratch = store.scratch();
     copies::load(call.copies, &mut scratch, applying)?;
     let result = match scratch.get(key).map(|value| value.content) {
-        None => store.collect(Kind::Set, |_| ()),
+        None => store.collect(Type::Set, |_| ()),
         Some(Content::Items(items)) => items.to_collection(),
         Some(Content::Text(_)) => return Err(Malformed.into()),
     };

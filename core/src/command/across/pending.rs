@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::across::rounds::{Calls, Rounds};
 use crate::command::cursor::ScanStep;
-use crate::command::merge::{MergeRule, merge};
+use crate::command::merge::merge;
 use crate::command::scan::scan_cursor;
 use crate::command::scope::Merge;
 use crate::ids::{Keyspace, PartitionId};
@@ -19,7 +19,7 @@ pub(super) enum Pending {
     /// Each of these calls gives it.
     Agreed(Calls),
     /// The parts of a split command, and the part of each key.
-    Split(Calls, MergeRule, Vec<usize>),
+    Split(Calls, Merge, Vec<usize>),
     /// One call for each stream.
     Streams(Calls),
     /// A step of SCAN in this partition and keyspace.
@@ -43,7 +43,7 @@ impl Pending {
         let results = rounds.take_results(calls)?;
         let parts: Vec<&[u8]> = results.iter().map(AsRef::as_ref).collect();
         Some(match self {
-            Self::Split(_, how, order) => how.apply(&parts, order.iter().copied(), reply),
+            Self::Split(_, how, order) => merge(*how, &parts, order.iter().copied(), reply),
             Self::Streams(_) => merge_streams(&parts, reply),
             &Self::Step(_, partition, keyspace) => {
                 let step =

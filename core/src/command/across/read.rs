@@ -27,7 +27,7 @@ use crate::ids::{Key, Keyspace, PartitionId};
 use crate::resp::{Args, Proto, Reply, Value, decode};
 use crate::ring::{Level, Ring};
 use crate::room::Drafted;
-use crate::store::{Kind, Version};
+use crate::store::{Type, Version};
 use crate::time::Span;
 
 /// The stamp of the keys that exist, and that of the missing ones.
@@ -203,7 +203,7 @@ fn stamp_of<'a>(keys: impl Iterator<Item = Key<'a>>, view: &View<'_>) -> Stamp {
         };
         present.push(1 + u8::from(value.ends_at().is_some_and(|at| at <= now)));
         put_u64(&mut present, value.version.0);
-        put_u64(&mut present, value.items(Kind::Hash).map_or(0, |it| it.len_ended(now)) as u64);
+        put_u64(&mut present, value.items(Type::Hash).map_or(0, |it| it.len_ended(now)) as u64);
     }
     let halves = [present, missing].map(|bytes| xxh3_128(&bytes).to_le_bytes());
     halves.as_flattened().try_into().expect("each half has 16 bytes")

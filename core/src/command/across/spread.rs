@@ -12,7 +12,6 @@ use crate::command::across::rounds::{Calls, Rounds, encode};
 use crate::command::across::{copies, derived};
 use crate::command::cursor::Cursor;
 use crate::command::long::keys_of;
-use crate::command::merge::MergeRule;
 use crate::command::operation::check;
 use crate::command::scope::{Merge, Scope};
 use crate::command::sort::patterns;
@@ -125,7 +124,7 @@ impl<'a> Spread<'a> {
             }
         };
         let calls = rounds.collect(add);
-        Pending::Split(calls, how.into(), Vec::new())
+        Pending::Split(calls, how, Vec::new())
     }
 
     /// RANDOMKEY: each partition of the keyspace counts its keys, and draws one.
@@ -133,7 +132,7 @@ impl<'a> Spread<'a> {
         let draw = self.command.call();
         let count = Call { words: &encode(&[b"DBSIZE"]), ..draw };
         let homes = self.command.reach(&rounds.terms.partitioning);
-        let rule = MergeRule::Drawn(rounds.chance());
+        let rule = Merge::Drawn(rounds.chance());
         let add = |rounds: &mut Rounds| {
             for id in homes {
                 rounds.add(id, &count, false);
@@ -181,7 +180,7 @@ impl<'a> Spread<'a> {
                 rounds.add(*home, &call, self.command.writes());
             }
         });
-        Pending::Split(calls, how.into(), order.collect())
+        Pending::Split(calls, how, order.collect())
     }
 
     /// JSON.MSET: no document may change if another one fails, so each is tried first.

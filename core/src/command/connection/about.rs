@@ -45,7 +45,7 @@ fn lolwut(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 
 /// MODULE LIST.
 fn module_list(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    let modules = if caller.extra.has_modules { &MODULES[..] } else { &[] };
+    let modules = if caller.facts.has_modules { &MODULES[..] } else { &[] };
     reply.array(modules.len());
     for &(name, version) in modules {
         reply.map(4);

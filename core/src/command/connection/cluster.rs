@@ -354,7 +354,7 @@ fn nodes(facts: &ClusterFacts, reply: &mut Reply<'_>) {
 
 /// CLUSTER INFO.
 fn info(caller: &Caller<'_, '_>, reply: &mut Reply<'_>) {
-    told(caller, reply, |facts, reply| put_info(facts, caller.extra.failed_slots, reply));
+    told(caller, reply, |facts, reply| put_info(facts, caller.facts.failed_slots, reply));
 }
 
 fn put_info(facts: &ClusterFacts, failed_slots: u64, reply: &mut Reply<'_>) {

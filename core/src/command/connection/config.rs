@@ -7,7 +7,7 @@ use crate::command::connection::{Caller, Effect, OPERATOR, container, help};
 use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
-use crate::extra::{ClientSettings, STANDALONE};
+use crate::config::{ClientSettings, STANDALONE};
 use crate::resp::{Args, Reply};
 use crate::room::{Policy, parse_bytes};
 use crate::store::EVENTS;

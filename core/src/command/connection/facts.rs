@@ -173,21 +173,19 @@ pub struct Facts<'a> {
     pub eventual: Vec<EventualFacts>,
     /// Their counters.
     pub eventual_counts: EventualCounts,
-}
-
-/// The facts that [`Facts`] has no field for. Programs may build that type field by field.
-#[derive(Debug, Default)]
-pub(crate) struct ExtraFacts<'a> {
     /// The memory of the node, if its driver reports it.
-    pub(crate) memory: Option<&'a Report>,
-    pub(crate) is_defragmenting: bool,
+    pub memory_report: Option<&'a Report>,
+    /// Whether the engine moves values to close gaps in the heap.
+    pub is_defragmenting: bool,
     /// Whether the feature level allows JSON and search. A library that finds them in MODULE LIST
     /// does not fall back to other commands.
-    pub(crate) has_modules: bool,
+    pub has_modules: bool,
+    /// What this node calls itself. Only HELLO, INFO and ROLE need it.
     pub(crate) role: Role,
     /// The slots without a leader, for CLUSTER INFO.
-    pub(crate) failed_slots: u64,
-    pub(crate) sentinel_ports: &'a [(NodeId, u16)],
+    pub failed_slots: u64,
+    /// The ports at which nodes present themselves as Sentinels.
+    pub sentinel_ports: &'a [(NodeId, u16)],
 }
 
 /// The facts of INFO and ROLE about a node that follows in partitions of this leader.
@@ -304,6 +302,12 @@ impl<'a> Facts<'a> {
             eventual_keyspaces: KeyspaceSet::default(),
             eventual: Vec::new(),
             eventual_counts: EventualCounts::default(),
+            memory_report: None,
+            is_defragmenting: false,
+            has_modules: false,
+            role: Role::default(),
+            failed_slots: 0,
+            sentinel_ports: &[],
         }
     }
 }

@@ -249,7 +249,7 @@ fn describe(caller: &Caller<'_, '_>, reply: &mut Reply<'_>) {
     reply.integer(if connection.proto == Proto::Resp3 { 3 } else { 2 });
     reply.bulk(b"id");
     reply.count(connection.id);
-    for (key, value) in [("mode", caller.mode()), ("role", caller.extra.role.name())] {
+    for (key, value) in [("mode", caller.mode()), ("role", caller.facts.role.name())] {
         reply.bulk(key.as_bytes());
         reply.bulk(value.as_bytes());
     }

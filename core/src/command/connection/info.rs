@@ -75,12 +75,12 @@ fn memory_stats(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>
         ("keys.bytes-per-key", facts.memory / keys.max(1)),
         ("dataset.bytes", facts.memory),
     ];
-    reply.map(rows.len() + caller.extra.memory.map_or(0, |_| Holder::all().count()));
+    reply.map(rows.len() + caller.facts.memory_report.map_or(0, |_| Holder::all().count()));
     for (name, value) in rows {
         reply.bulk(name.as_bytes());
         reply.count(value);
     }
-    let Some(report) = caller.extra.memory else { return };
+    let Some(report) = caller.facts.memory_report else { return };
     for holder in Holder::all() {
         reply.bulk(alloc::format!("held.{}", holder.name()).as_bytes());
         reply.count(report.held.by(holder) as u64);
@@ -105,9 +105,9 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
             if let Some(write) = write {
                 written = written.and_then(|()| write(caller.facts, &mut text));
             }
-            written = written.and_then(|()| budget(name, caller.extra.memory, &mut text));
+            written = written.and_then(|()| budget(name, caller.facts.memory_report, &mut text));
             if name == "memory" {
-                let runs = u8::from(caller.extra.is_defragmenting);
+                let runs = u8::from(caller.facts.is_defragmenting);
                 written = written.and_then(|()| write!(text, "active_defrag_running:{runs}\r\n"));
             }
             written.expect("writing to memory does not fail");

@@ -41,7 +41,6 @@ pub use cluster::{ClusterFacts, NodeAddress, NodeFacts};
 pub use config::{Changes, Settings};
 pub use described::Buffered;
 pub use eventual::{EventualCounts, EventualFacts, EventualState};
-pub(crate) use facts::ExtraFacts;
 pub use facts::{
     ClientCounts, Facts, KeyspaceFacts, Measured, Process, ReplicaFacts, TrackingCounts,
 };
@@ -435,7 +434,6 @@ pub struct Caller<'c, 'f> {
     pub(super) connection: &'c mut Connection,
     pub(super) facts: &'c Facts<'f>,
     pub(super) now: Now,
-    pub(super) extra: ExtraFacts<'c>,
 }
 
 /// Carries out a command whose scope is [`Connection`](crate::command::Scope::Connection). The
@@ -448,19 +446,7 @@ pub fn execute(
     now: Now,
     reply: &mut Reply<'_>,
 ) -> Effect {
-    execute_with(spec, args, connection, (facts, ExtraFacts::default()), now, reply)
-}
-
-/// Like [`execute`], with further facts.
-pub(crate) fn execute_with(
-    spec: &'static Spec,
-    args: &Args<'_>,
-    connection: &mut Connection,
-    (facts, extra): (&Facts<'_>, ExtraFacts<'_>),
-    now: Now,
-    reply: &mut Reply<'_>,
-) -> Effect {
-    let caller = &mut Caller { spec, connection, facts, now, extra };
+    let caller = &mut Caller { spec, connection, facts, now };
     match spec.run {
         Run::Answer(run) => reply.bounded(|reply| run(args, caller, reply)),
         Run::Session(run) => return run(args, caller, reply),

@@ -33,7 +33,7 @@ pub(super) fn role(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<
         reply.array(1);
         return reply.bulk(facts.settings.clients().master_name.as_bytes());
     }
-    if let Role::Replica { host, port, is_linked } = &caller.extra.role {
+    if let Role::Replica { host, port, is_linked } = &caller.facts.role {
         reply.array(5);
         reply.bulk(b"slave");
         reply.bulk(host.as_bytes());
@@ -111,7 +111,7 @@ fn replicas_in<'a>(role: &Items<'a>) -> Vec<(Address<'a>, u64)> {
 
 /// The first fields of INFO replication.
 pub(super) fn put_fields(caller: &Caller<'_, '_>, out: &mut String) -> fmt::Result {
-    let Role::Replica { host, port, is_linked } = &caller.extra.role else {
+    let Role::Replica { host, port, is_linked } = &caller.facts.role else {
         return out.write_str("role:master\r\n");
     };
     let (status, silence) = if *is_linked { ("up", 0) } else { ("down", -1) };
@@ -125,7 +125,7 @@ mod tests {
     use alloc::format;
 
     use super::*;
-    use crate::command::MergeRule;
+    use crate::command::{Merge, merge};
     use crate::resp::Proto;
 
     #[test]
@@ -147,9 +147,7 @@ mod tests {
             let parts = [own.as_bytes(), other.as_bytes()];
             let mut out = Vec::new();
             let mut reply = Reply::new(&mut out, Proto::Resp2);
-            MergeRule::Roles
-                .apply(&parts, core::iter::empty(), &mut reply)
-                .expect("both are roles");
+            merge(Merge::Roles, &parts, core::iter::empty(), &mut reply).expect("both are roles");
             assert_eq!(String::from_utf8_lossy(&out), wanted);
         }
     }

@@ -229,7 +229,7 @@ fn sentinels(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>
     let others = cluster.all_but(caller.facts.node);
     reply.array(others.clone().count());
     for NodeFacts { address, alive } in others {
-        let port = caller.extra.sentinel_ports.iter().find(|(node, _)| *node == address.node);
+        let port = caller.facts.sentinel_ports.iter().find(|(node, _)| *node == address.node);
         let port = port.filter(|_| caller.is_at_sentinel_port());
         let clients = port.map_or(address.clients, |(_, port)| *port);
         let address = NodeAddress { clients, ..address.clone() };

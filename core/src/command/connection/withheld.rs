@@ -1,7 +1,7 @@
 //! What a client does not get, although it asks. Its library asks by default, and the application
 //! would then read wrong or stale answers, or lose its way to the cluster.
 
-use crate::extra::ClientSettings;
+use crate::config::ClientSettings;
 
 /// Earlier releases of go-redis take a notice within a pipeline for a reply.
 const FIRST_SAFE_GO_REDIS: [u32; 3] = [9, 22, 0];

@@ -6,7 +6,7 @@ use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, View};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Items, Kind};
+use crate::store::{Items, Type};
 
 const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
@@ -75,7 +75,7 @@ pub(super) fn lpos<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) 
         }
         at += 2;
     }
-    let list = view.look_items(args.at(1), Kind::List)?;
+    let list = view.look_items(args.at(1), Type::List)?;
     view.afford(list.map_or(0, Items::len).min(search.compared))?;
     let found = list.map_or(Vec::new(), |list| search.run(args.at(2), list));
     if !single {
@@ -98,12 +98,12 @@ pub(super) fn lrem<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>)
     let most = usize::try_from(most).unwrap_or(usize::MAX);
     let search = Search { from_end: count < 0, most, ..Search::ALL };
     let mut keys = apply.keys()?;
-    let list = keys.items(name, Kind::List)?;
+    let list = keys.items(name, Type::List)?;
     keys.afford(list.map_or(0, Items::len))?;
     let mut ranks = list.map_or(Vec::new(), |list| search.run(element, list));
     if !ranks.is_empty() {
         ranks.sort_unstable();
-        keys.edit(name, Kind::List, |list| list.remove_each(&ranks))?;
+        keys.edit(name, Type::List, |list| list.remove_each(&ranks))?;
     }
     reply.integer(length(ranks.len()));
     Ok(())

@@ -153,7 +153,7 @@ pub(super) fn prefixes_to_index(spec: &Spec, args: &Args<'_>) -> Vec<Vec<u8>> {
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     Spec::new(name, arity, run, flags | NOSCRIPT)
         .level(Level::RELEASE_0_7)
-        .merges(Merging::Refused(Reason::Follows))
+        .merges(Merging::Refused(Reason::Searches))
         .categories(category::SEARCH)
 }
 

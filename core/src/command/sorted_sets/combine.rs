@@ -14,7 +14,7 @@ use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Item, Items, Kind, Score, Type, Value, WrongType, score_of};
+use crate::store::{Item, Items, Score, Type, Value, WrongType, score_of};
 
 const NUMKEYS: Argument = Argument::integer("numkeys");
 const DESTINATION: Argument = Argument::key("destination", 0);
@@ -319,7 +319,7 @@ fn steps_of(inputs: &[Input<'_>]) -> usize {
 }
 
 fn items_of(value: Value<'_>) -> Result<Items<'_>, WrongType> {
-    value.items(Kind::Set).or_else(|_| value.items(Kind::SortedSet))
+    value.items(Type::Set).or_else(|_| value.items(Type::SortedSet))
 }
 
 fn read<'a>(
@@ -352,7 +352,7 @@ fn store<'a>(
     keys.afford(steps_of(&inputs))?;
     let members = operation.run(options.aggregate, inputs);
     let item = |(score, member): (Score, Item<'_>)| [&score.0.to_be_bytes(), &*member].concat();
-    let result = keys.collect(Kind::SortedSet, members.into_iter().map(item))?;
+    let result = keys.collect(Type::SortedSet, members.into_iter().map(item))?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, CHANGE, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Edit, Items, Kind, Score, score_of};
+use crate::store::{Edit, Items, Score, Type, score_of};
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
@@ -280,7 +280,7 @@ pub(super) fn add_and_reply(
 ) -> Done<'static> {
     let edit = |set: &mut Edit<'_>| add(set, options, members);
     let event = if options.increment { "zincr" } else { "zadd" };
-    let done = apply.keys()?.edit_as(event, name, Kind::SortedSet, edit)??;
+    let done = apply.keys()?.edit_as(event, name, Type::SortedSet, edit)??;
     match done.score {
         Some(score) if options.increment => put_score(score, reply),
         None if options.increment => reply.null(),
@@ -292,7 +292,7 @@ pub(super) fn add_and_reply(
 
 /// ZCARD key.
 fn zcard<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     reply.integer(length(set.map_or(0, Items::len)));
     Ok(())
 }
@@ -302,14 +302,14 @@ fn zincrby<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
     let members = [(parse_score(args.at(2))?, args.at(3))];
     let options = Options { increment: true, ..Options::default() };
     let edit = |set: &mut Edit<'_>| add(set, options, &members);
-    let done = apply.keys()?.edit(args.at(1), Kind::SortedSet, edit)??;
+    let done = apply.keys()?.edit(args.at(1), Type::SortedSet, edit)??;
     put_score(done.score.expect("there is no condition"), reply);
     Ok(())
 }
 
 /// ZMSCORE key member [member ...].
 fn zmscore<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     reply.array(args.len() - 2);
     for member in args.iter().skip(2) {
         put_score_of(set, member, reply);
@@ -319,7 +319,7 @@ fn zmscore<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
 
 /// ZSCORE key member.
 fn zscore<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    put_score_of(view.look_items(args.at(1), Kind::SortedSet)?, args.at(2), reply);
+    put_score_of(view.look_items(args.at(1), Type::SortedSet)?, args.at(2), reply);
     Ok(())
 }
 
@@ -348,7 +348,7 @@ fn zrandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
     if repeats && most > REPEATS_MOST {
         return Err(texts::OUT_OF_RANGE.into());
     }
-    let Some(set) = view.look_items(args.at(1), Kind::SortedSet)? else {
+    let Some(set) = view.look_items(args.at(1), Type::SortedSet)? else {
         if count.is_some() {
             reply.array(0);
         } else {
@@ -394,7 +394,7 @@ fn rank<'a>(
     if args.get(3).is_some_and(|word| !word.eq_ignore_ascii_case(b"WITHSCORE")) {
         return Err(texts::SYNTAX.into());
     }
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     let found = set.and_then(|set| Some((set, score_of(set.get(args.at(2))?))));
     match found {
         None if with_score => reply.null_array(),
@@ -414,7 +414,7 @@ fn rank<'a>(
 
 /// ZREM key member [member ...].
 fn zrem<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let removed = apply.keys()?.edit(args.at(1), Kind::SortedSet, |set| {
+    let removed = apply.keys()?.edit(args.at(1), Type::SortedSet, |set| {
         args.iter().skip(2).filter(|member| set.remove(member)).count()
     })?;
     reply.integer(length(removed));
@@ -429,5 +429,5 @@ fn zscan<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a
         reply.bulk(ScoreText::new(score).as_str().as_bytes());
         2
     };
-    scan_items(args, view, Kind::SortedSet, |item| score_of(item).1, put, reply)
+    scan_items(args, view, Type::SortedSet, |item| score_of(item).1, put, reply)
 }

@@ -13,7 +13,7 @@ use crate::command::spec::flag::{FAST, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Items, Kind, score_of};
+use crate::store::{Items, Type, score_of};
 
 const POP: u32 = RW | ACCESS | DELETE;
 pub(in crate::command) const MIN_OR_MAX: &[Argument] =
@@ -92,7 +92,7 @@ fn pop<'a>(
     form: Form,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
-    keys.edit_as(end.popped(), name, Kind::SortedSet, |set| {
+    keys.edit_as(end.popped(), name, Type::SortedSet, |set| {
         let items = set.items();
         let ranks = ranks_at(end, count, items.len());
         let members = items.range(ranks.clone()).map(score_of);
@@ -136,7 +136,7 @@ fn pop_from<'a>(end: End, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'
         Some(count) => (natural(count).ok_or(texts::NOT_POSITIVE)?, Form::with_scores(reply)),
     };
     let mut keys = apply.keys()?;
-    let set = keys.items(args.at(1), Kind::SortedSet)?;
+    let set = keys.items(args.at(1), Type::SortedSet)?;
     keys.afford(set.map_or(0, Items::len).min(count))?;
     claim(&keys, set, end, count)?;
     pop(&mut keys, args.at(1), end, count, form, reply)
@@ -160,7 +160,7 @@ pub(in crate::command) fn pop_from_first<'a>(
     check()?;
     let mut keys = apply.keys()?;
     for name in names.iter() {
-        if let Some(set) = keys.items(name, Kind::SortedSet)? {
+        if let Some(set) = keys.items(name, Type::SortedSet)? {
             keys.afford(set.len().min(count))?;
             claim(&keys, Some(set), end, count)?;
             reply.array(2);
@@ -179,8 +179,8 @@ pub(in crate::command) fn pop_one<'a>(
     end: End,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
-    claim(keys, keys.items(name, Kind::SortedSet)?, end, 1)?;
-    keys.edit_as(end.popped(), name, Kind::SortedSet, |set| {
+    claim(keys, keys.items(name, Type::SortedSet)?, end, 1)?;
+    keys.edit_as(end.popped(), name, Type::SortedSet, |set| {
         let rank = if end == End::Lowest { 0 } else { set.items().len() - 1 };
         let (score, member) = score_of(set.items().at(rank).expect("a set has a member"));
         reply.array(3);

@@ -12,7 +12,7 @@ use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Spec, TAKE};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Items, Kind, score_of};
+use crate::store::{Items, Type, score_of};
 
 const LIMIT: Argument =
     Argument::block("limit", &[Argument::integer("offset"), Argument::integer("count")])
@@ -203,7 +203,7 @@ impl<'a> Query<'a> {
 
     /// Replies with the members of a key.
     fn run(self, name: &[u8], view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-        let Some(set) = view.look_items(name, Kind::SortedSet)? else {
+        let Some(set) = view.look_items(name, Type::SortedSet)? else {
             reply.array(0);
             return Ok(());
         };
@@ -255,12 +255,12 @@ fn zrangestore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> 
     let query = Query::parse(args, 3, None, None)?;
     let edition = apply.edition();
     let mut keys = apply.keys()?;
-    let source = keys.items(args.at(2), Kind::SortedSet)?;
+    let source = keys.items(args.at(2), Type::SortedSet)?;
     let ranks =
         source.map_or(0..0, |set| query.ranks(set, query.bounds.ranks_in_log(set, edition)));
     keys.afford(ranks.len())?;
     let items = source.into_iter().flat_map(|set| set.range(ranks.clone()));
-    let result = keys.collect(Kind::SortedSet, items)?;
+    let result = keys.collect(Type::SortedSet, items)?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
 }
@@ -277,7 +277,7 @@ fn zlexcount<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Don
 
 fn count<'a>(by: By, args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let bounds = Bounds::parse(by, args.at(2), args.at(3))?;
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     reply.integer(length(set.map_or(0, |set| bounds.ranks(set).len())));
     Ok(())
 }
@@ -301,9 +301,9 @@ fn remove<'a>(by: By, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) 
     let bounds = Bounds::parse(by, args.at(2), args.at(3))?;
     let edition = apply.edition();
     let mut keys = apply.keys()?;
-    let set = keys.items(args.at(1), Kind::SortedSet)?;
+    let set = keys.items(args.at(1), Type::SortedSet)?;
     keys.afford(set.map_or(0, |set| bounds.ranks_in_log(set, edition).len()))?;
-    let removed = keys.edit(args.at(1), Kind::SortedSet, |set| {
+    let removed = keys.edit(args.at(1), Type::SortedSet, |set| {
         let ranks = bounds.ranks_in_log(set.items(), edition);
         set.remove_at(ranks.clone());
         ranks.len()

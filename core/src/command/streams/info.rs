@@ -15,7 +15,7 @@ use crate::command::streams::{
 };
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Consumer, ConsumerGroup, Kind, Pending, Stream, StreamId};
+use crate::store::{Consumer, ConsumerGroup, Pending, Stream, StreamId, Type};
 use crate::time::WallTime;
 
 const SECOND: &[KeySpec] = &[KeySpec::one(2, RO | ACCESS)];
@@ -111,7 +111,7 @@ pub(in crate::command) fn stream<'a, const CLAMPS_LAG: bool>(
     view: &View<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
-    let records = view.look_items(args.at(2), Kind::Stream)?.ok_or(texts::NO_SUCH_KEY)?;
+    let records = view.look_items(args.at(2), Type::Stream)?.ok_or(texts::NO_SUCH_KEY)?;
     let stream = Stream::of(records);
     let most = match args.len() {
         3 => return put_summary(stream, reply),

@@ -26,8 +26,8 @@ use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 use crate::store::{
-    Consumer, ConsumerGroup, Edit, Edited, EventClass, Kind, Stream, StreamEdit, StreamEntry,
-    StreamId, Word, WrongType,
+    Consumer, ConsumerGroup, Edit, Edited, EventClass, Stream, StreamEdit, StreamEntry, StreamId,
+    Type, Word, WrongType,
 };
 use crate::time::WallTime;
 
@@ -55,7 +55,7 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
 impl Keys<'_> {
     /// The stream of a key that has not ended.
     fn stream(&self, name: &[u8]) -> Result<Option<Stream<'_>>, WrongType> {
-        Ok(self.items(name, Kind::Stream)?.map(Stream::of))
+        Ok(self.items(name, Type::Stream)?.map(Stream::of))
     }
 
     /// The stream of a key, and one of its groups.
@@ -81,10 +81,10 @@ impl Keys<'_> {
         let mut run = |records: &mut Edit<'_>| {
             result = edit.take().map(|edit| edit(&mut StreamEdit::new(records)));
         };
-        let mut edited = self.store.edit(key, Kind::Stream, Some(now), version, &mut run);
+        let mut edited = self.store.edit(key, Type::Stream, Some(now), version, &mut run);
         if edited == Edited::Ended {
             self.remove(name);
-            edited = self.store.edit(key, Kind::Stream, None, version, &mut run);
+            edited = self.store.edit(key, Type::Stream, None, version, &mut run);
         }
         if let Edited::Changed { new: true, .. } = edited {
             self.note(EventClass::New, "new", key);
@@ -136,7 +136,7 @@ impl Keys<'_> {
 impl<'s> View<'s> {
     /// The stream of a key. Counts a hit or a miss.
     fn look_stream(&self, name: &[u8]) -> Result<Option<Stream<'s>>, Stop<'static>> {
-        Ok(self.look_items(name, Kind::Stream)?.map(Stream::of))
+        Ok(self.look_items(name, Type::Stream)?.map(Stream::of))
     }
 }
 

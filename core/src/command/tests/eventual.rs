@@ -7,7 +7,7 @@ use crate::crdt::{Crdt, Writing};
 use crate::dots::Actor;
 use crate::ids::{ClusterId, KEYSPACES, Key, NodeId};
 use crate::resp::Args;
-use crate::store::{Content, Kind};
+use crate::store::{Content, Type};
 
 /// Two eventual replicas that follow a leader. One runs the commands, and the other one takes its
 /// batches.
@@ -102,14 +102,14 @@ fn live(
     store: &Store,
     key: Key<'_>,
     now: WallTime,
-) -> Option<(Kind, Option<WallTime>, Vec<Vec<u8>>)> {
+) -> Option<(Type, Option<WallTime>, Vec<Vec<u8>>)> {
     let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now))?;
     let mut items: Vec<_> = match value.content {
         Content::Text(text) => alloc::vec![text.to_vec()],
         Content::Items(items) => items.read().map(|item| item.to_vec()).collect(),
     };
     items.sort_unstable();
-    Some((value.content.kind(), value.expires_at, items))
+    Some((value.content.value_type(), value.expires_at, items))
 }
 
 #[test]

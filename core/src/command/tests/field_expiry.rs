@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::{Leader, check_in, check_story};
 use crate::ids::Key;
-use crate::store::{Kind, Version};
+use crate::store::{Type, Version};
 use crate::time::WallTime;
 
 /// Removes keys and fields that have ended, as an entry of background expiry does.
@@ -189,7 +189,7 @@ fn an_entry_removes_a_limited_number_of_fields() {
     let mut leader = leader.at(1002);
     let left = |leader: &Leader| {
         let hash = leader.store.get(Key { keyspace: leader.keyspace, name: b"h" });
-        hash.map(|hash| hash.items(Kind::Hash).expect("it is a hash").len())
+        hash.map(|hash| hash.items(Type::Hash).expect("it is a hash").len())
     };
     expire(&mut leader, 100);
     assert_eq!(left(&leader), Some(200));

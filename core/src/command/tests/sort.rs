@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{Leader, check_in, check_story};
 use crate::ids::{Key, Keyspace};
-use crate::store::{Field, Kind, Score, Version};
+use crate::store::{Field, Score, Type, Version};
 use crate::time::WallTime;
 
 #[test]
@@ -77,7 +77,7 @@ fn sorted_sets_are_sorted_and_fields_are_found() {
         });
     };
     let scored = |member: &[u8], score| [&Score::new(score).0.to_be_bytes()[..], member].concat();
-    add(b"z", Kind::SortedSet, &[scored(b"3", 1.0), scored(b"1", 2.0), scored(b"2", 3.0)]);
+    add(b"z", Type::SortedSet, &[scored(b"3", 1.0), scored(b"1", 2.0), scored(b"2", 3.0)]);
     let field = |name, value, expires_at| {
         let mut item = Vec::new();
         Field { name, value, expires_at }.put(&mut item);
@@ -85,7 +85,7 @@ fn sorted_sets_are_sorted_and_fields_are_found() {
     };
     let kept = field(b"a", b"7", None);
     let ends = field(b"b", b"8", Some(WallTime(1100)));
-    add(b"h1", Kind::Hash, &[kept, ends]);
+    add(b"h1", Type::Hash, &[kept, ends]);
     check_in(
         &mut leader,
         "SORT z -> *3 $1 1 $1 2 $1 3

@@ -89,7 +89,7 @@ impl Keys<'_> {
         let deadline = self.get(name).and_then(|value| value.expires_at);
         if self.store.has_event_setting() {
             self.note_creation(key, false);
-            self.store.note_event_of(value_type, self.spec.event, key, version);
+            self.store.note_event(value_type.into(), self.spec.event, key, version);
         }
         self.store.set_module_text(key, value_type, text, deadline, version);
     }
@@ -98,7 +98,7 @@ impl Keys<'_> {
     pub(super) fn remove_module_text(&mut self, name: &[u8], value_type: Type) {
         let key = self.key(name);
         let version = self.applying.version;
-        self.store.note_event_of(value_type, self.spec.event, key, version);
+        self.store.note_event(value_type.into(), self.spec.event, key, version);
         self.store.remove(key, version);
     }
 }

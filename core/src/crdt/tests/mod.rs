@@ -18,7 +18,7 @@ use crate::command::{Found, Outcome, Reading, Scope, check, read, refusal_in_eve
 use crate::config::Bug;
 use crate::ids::{ClusterId, KEYSPACES, NodeId};
 use crate::resp::{ArgsBuffer, Proto};
-use crate::store::{Content, Field, Kind};
+use crate::store::{Content, Field, Type};
 use crate::time::Span;
 
 const START: u64 = 1_000_000;
@@ -51,7 +51,7 @@ struct Replica {
 }
 
 /// All keys of a store: type, deadline and sorted items.
-type Keys = BTreeMap<(Keyspace, Vec<u8>), (Kind, Option<WallTime>, Vec<Vec<u8>>)>;
+type Keys = BTreeMap<(Keyspace, Vec<u8>), (Type, Option<WallTime>, Vec<Vec<u8>>)>;
 
 /// The keys and fields of a store that have not ended at `now`.
 fn keys_in(store: &Store, now: u64) -> Keys {
@@ -59,12 +59,12 @@ fn keys_in(store: &Store, now: u64) -> Keys {
     let mut keys = Keys::new();
     for keyspace in (0..KEYSPACES).map(Keyspace) {
         for (_, name, value) in store.keys_from(keyspace, 0) {
-            let kind = value.content.kind();
+            let kind = value.content.value_type();
             let mut items: Vec<_> = match value.content {
                 Content::Text(text) => alloc::vec![text.to_vec()],
                 Content::Items(items) => items.read().map(|item| item.to_vec()).collect(),
             };
-            items.retain(|item| kind != Kind::Hash || !Field::of(item).has_ended(now));
+            items.retain(|item| kind != Type::Hash || !Field::of(item).has_ended(now));
             items.sort();
             if value.ends_at().is_none_or(|at| at > now) {
                 keys.insert((keyspace, name.to_vec()), (kind, value.expires_at, items));

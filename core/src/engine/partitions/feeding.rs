@@ -3,7 +3,7 @@
 
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
-use crate::extra::ReadToken;
+use crate::outputs::ReadToken;
 use crate::room::Occupancy;
 use crate::time::Instant;
 use crate::wal::{Block, KeptRoom, Needs};
@@ -31,7 +31,7 @@ impl Partitions {
     #[inline]
     pub(in crate::engine) fn serve_feeds(&mut self, context: &mut Context<'_>) {
         // Two blocks fill the smallest window.
-        context.extra.read = context.wal.reads.request(context.config.limits.snapshot_bytes / 2);
+        context.out.read = context.wal.reads.request(context.config.limits.snapshot_bytes / 2);
         if context.wal.keeps_files() {
             self.review_kept_files(context);
         }

@@ -22,9 +22,9 @@ use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
 use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
-use crate::extra::AppliedFlush;
 use crate::ids::{Index, Term};
 use crate::message::Fate;
+use crate::outputs::AppliedFlush;
 use crate::raft::Log;
 use crate::replica::apply::large_replies::{Receivers, Twin, is_on_its_way};
 use crate::replica::apply::urgency::Urgency;
@@ -657,7 +657,7 @@ pub(super) fn report_flush(base: &mut Base, context: &mut Context<'_>) {
     let Some(logged) = base.store.take_flush() else { return };
     let at = context.now.wall.shifted(logged.ahead_of(base.clock(context)).min(0));
     let flush = AppliedFlush { at, segment: context.wal.newest_segment() };
-    context.extra.flush = Some(flush.covering(context.extra.flush));
+    context.out.flush = Some(flush.covering(context.out.flush));
 }
 
 /// Sends the answer to the node that forwarded the write, which may be this one.

@@ -39,7 +39,7 @@ use crate::replica::blocking::wake::live_content;
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::session::NAME_BYTES;
-use crate::store::{Kind, LockSet};
+use crate::store::{LockSet, Type};
 use crate::time::{Instant, Span};
 
 /// Time limit for a client to take an element. After that, the leader offers it to the next client.
@@ -92,7 +92,7 @@ pub(super) struct Waiter {
 #[derive(Debug)]
 struct Wait {
     rank: Rank,
-    kind: Kind,
+    kind: Type,
     keyspace: Keyspace,
     names: Vec<Vec<u8>>,
     /// The list into which it moves the element.
@@ -258,7 +258,7 @@ impl Blocked {
     }
 
     /// The client that has waited longest for an element of this kind.
-    fn first(&self, key: Key<'_>, kind: Kind) -> Option<Waiter> {
+    fn first(&self, key: Key<'_>, kind: Type) -> Option<Waiter> {
         self.waiting(key).find(|(_, wait)| wait.kind == kind).map(|(waiter, _)| waiter)
     }
 
@@ -469,11 +469,11 @@ fn has_other_kind(
     base: &Base,
     keyspace: Keyspace,
     names: &[Vec<u8>],
-    kind: Kind,
+    kind: Type,
     context: &Context<'_>,
 ) -> bool {
     let content = |name| live_content(base, Key { keyspace, name }, context);
-    names.iter().any(|name| content(name).is_some_and(|it| it.value_type() != kind.into()))
+    names.iter().any(|name| content(name).is_some_and(|it| it.value_type() != kind))
 }
 
 /// Whether a transaction has locked one of these keys.

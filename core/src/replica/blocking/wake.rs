@@ -10,7 +10,7 @@ use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{Key, Keyspace};
 use crate::replica::base::Base;
-use crate::store::{Content, Kind, Stream, Type};
+use crate::store::{Content, Stream, Type};
 
 impl Blocked {
     /// Whether a command could see or change an element that a woken client is about to take. A
@@ -93,15 +93,14 @@ impl Blocked {
         let queue = self.queue(key).filter(|queue| !queue.waiters.is_empty());
         queue.is_some_and(|queue| match live_content(base, key, context) {
             Some(Content::Items(items)) => {
-                let kind = items.value_type().kind();
-                kind.and_then(|kind| self.first(key, kind)).is_none() || items.len() <= queue.told
+                self.first(key, items.value_type()).is_none() || items.len() <= queue.told
             }
             _ => true,
         })
     }
 
     /// The client that is offered the next element.
-    fn next_waiter(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
+    fn next_waiter(&self, key: Key<'_>, kind: Type, context: &Context<'_>) -> Option<Waiter> {
         let newest = || self.waiting(key).last().map(|(waiter, _)| waiter);
         let oldest = self.first(key, kind);
         planted!(oldest, context.config.bug, NewestWaiterFirst => newest())
@@ -112,14 +111,14 @@ impl Blocked {
         &self,
         base: &Base,
         key: Key<'_>,
-        kind: Kind,
+        kind: Type,
         context: &Context<'_>,
     ) -> Option<Waiter> {
         let waiter = self.first(key, kind)?;
         // Before the first commit of this leader, the questions of other nodes are on their way.
         base.raft.lease_age(context.now.mono)?;
-        let fits = live_content(base, key, context)
-            .is_none_or(|content| content.value_type() == kind.into());
+        let fits =
+            live_content(base, key, context).is_none_or(|content| content.value_type() == kind);
         let is_sure = fits && !self.claims.has_write(key.name);
         (is_sure && self.lacks_elements(base, key, context)).then_some(waiter)
     }
@@ -180,7 +179,10 @@ impl Blocked {
     fn serve_key(&mut self, base: &Base, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
         let Some(Content::Items(items)) = live_content(base, key, context) else { return };
         let told = self.queue(key).map_or(0, |queue| queue.told);
-        let Some(kind) = items.value_type().kind() else { return };
+        let kind = items.value_type();
+        if kind.is_of_module() {
+            return;
+        }
         for _ in told..items.len() {
             let Some(waiter) = self.next_waiter(key, kind, context) else { return };
             self.offer(key, waiter, claims, context.now.mono);

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::budget::Holder;
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
-use crate::extra::ExtraEvent;
+use crate::event::Event;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::InstallSnapshotReply;
 use crate::outputs::FileId;
@@ -65,7 +65,7 @@ struct Feed {
     present_at: Instant,
     /// Whether it has finished a copy, so that the log behind that is worth more.
     has_copied: bool,
-    /// See [`ExtraEvent::FeedLacksDisk`].
+    /// See [`Event::FeedLacksDisk`].
     lacks_disk_bytes: u64,
     /// [`Wal::displaced_files`] when it began.
     displaced_before: u64,
@@ -166,7 +166,7 @@ impl Feeds {
         };
         if read == Err(Unreadable) {
             let Spot { file, offset } = block.spot;
-            context.extra.events.push(ExtraEvent::ReadFailed { file, offset });
+            context.out.events.push(Event::ReadFailed { file, offset });
             let earlier = feed.bad.replace(BadFile { file, last: raft.log.before() });
             // A new snapshot gets around one bad file. After a second one, only memory is trusted.
             feed.uses_files &= earlier.is_none();
@@ -390,7 +390,7 @@ impl Feed {
                 self.log = LogFeed::default();
                 leader.raft.demand_snapshot(node);
             } else if self.log.begin() {
-                context.extra.events.push(ExtraEvent::LogSending { partition, to: node, bytes });
+                context.out.events.push(Event::LogSending { partition, to: node, bytes });
             }
         } else if follower.state == State::Snapshot && core::mem::take(&mut self.log).has_begun() {
             let has_moved = self.flow.has_moved(patience(context.config), context);
@@ -410,7 +410,7 @@ impl Feed {
         let bytes = (store.live_memory() as u64).max(context.config.limits.segment_bytes);
         let Follower { partition, node } = self.to;
         self.lacks_disk_bytes = bytes;
-        context.extra.events.push(ExtraEvent::FeedLacksDisk { partition, to: node, bytes });
+        context.out.events.push(Event::FeedLacksDisk { partition, to: node, bytes });
     }
 
     /// Begins a copy if the follower needs one, and a source is ready.

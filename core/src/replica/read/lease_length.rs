@@ -119,7 +119,7 @@ impl Lease {
         let raft = &base.raft;
         let now = context.now.mono;
         self.read_pace.end_round(raft.term(), || raft.confirmed_round(), now);
-        let reads_are_dense = self.read_pace.end_turn(now, context.shortest_lease);
+        let reads_are_dense = self.read_pace.end_turn(now, context.config.lease_floor());
         if !reads_are_dense {
             return;
         }
@@ -137,7 +137,8 @@ impl Lease {
 fn lease_bounds(base: &Base, context: &Context<'_>) -> Bounds {
     let longest = context.config.timing.lease;
     // No successor waits for a replica that is alone, so a short lease would gain nothing.
-    let shortest = if base.raft.config().is_alone() { longest } else { context.shortest_lease };
+    let shortest =
+        if base.raft.config().is_alone() { longest } else { context.config.lease_floor() };
     Bounds { shortest, longest }
 }
 

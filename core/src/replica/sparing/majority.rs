@@ -17,7 +17,7 @@ use crate::replica::Replica;
 use crate::replica::forwarding::NEEDS_FULL_DISK;
 use crate::replica::read::reads::{Position, WaitingRead};
 use crate::resp::Args;
-use crate::store::{Kind, Value};
+use crate::store::{Type, Value};
 
 /// Whether a follower could acknowledge a new entry if its disk had room, now or after a feed.
 pub(super) fn is_sound(follower: &Progress, peers: &Peers) -> bool {
@@ -95,7 +95,7 @@ impl Replica {
         }
         let has_ended = |value: Value<'_>| {
             value.ends_at().is_some_and(|at| at <= clock)
-                || value.items(Kind::Hash).is_ok_and(|fields| fields.len_ended(clock) > 0)
+                || value.items(Type::Hash).is_ok_and(|fields| fields.len_ended(clock) > 0)
         };
         keys.any(|key| store.get(key).is_some_and(has_ended))
     }

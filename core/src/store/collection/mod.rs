@@ -49,12 +49,11 @@ pub use read::Items;
 pub use sorted::{Score, score_of};
 pub(super) use undo::Earlier;
 
-use crate::store::Pass;
-use crate::store::Type;
 use crate::store::collection::large::Large;
 use crate::store::content::Parts;
 use crate::store::stream;
 use crate::store::waste::Waste;
+use crate::store::{Pass, Type};
 use crate::time::WallTime;
 
 /// Bytes that an edit may add to packed items before their buffer has to grow.
@@ -167,7 +166,7 @@ impl Collection {
     pub(super) fn discard(self, waste: &mut Waste) {
         // The text of a module is one page, which each write replaces. If it waited, a transaction
         // would keep a copy for each of its commands.
-        let is_one_text = self.kind.kind().is_none();
+        let is_one_text = self.kind.is_of_module();
         if let Form::Large(large) = self.form
             && !is_one_text
         {

@@ -8,12 +8,12 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::store::Type;
 use crate::store::collection::integers::text_of;
 use crate::store::collection::large::{Large, key_of};
 use crate::store::collection::{Collection, Field, Item, last_order, name_of, order_of, packed};
 use crate::store::stream::is_entry;
 use crate::store::tree::{self, Hashed, Keyed, Sorted as _, Unkeyed};
-use crate::store::{Kind, Type};
 use crate::time::WallTime;
 
 /// The items of a collection.
@@ -45,11 +45,6 @@ impl<'a> Items<'a> {
     /// The type of the collection.
     pub fn value_type(self) -> Type {
         self.kind
-    }
-
-    /// The same as a [`Kind`]. Panics for the type of a module, which no kind names.
-    pub fn kind(self) -> Kind {
-        self.kind.kind().expect("only `value_type` names the types of modules")
     }
 
     /// The number of items.

@@ -8,7 +8,7 @@ use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::rng::{Chance, Seed};
 use crate::store::index::{Catalog, IndexState, StoredDefinition, Upkeep};
-use crate::store::{Content, Field, Kind, Rollback, Store, Type, Version};
+use crate::store::{Content, Field, Rollback, Store, Type, Version};
 use crate::time::WallTime;
 
 const DEFINITIONS: [&str; 2] = [
@@ -33,7 +33,7 @@ fn define(definitions: &[&str], store: &mut Store, version: Version) {
 fn set_field(name: &str, field: Field<'_>, store: &mut Store, version: Version) {
     let mut item = Vec::new();
     field.put(&mut item);
-    store.edit(key(name), Kind::Hash, None, version, &mut |hash| hash.put(&item));
+    store.edit(key(name), Type::Hash, None, version, &mut |hash| hash.put(&item));
 }
 
 /// Changes a key in any of the ways that a store has.

@@ -8,16 +8,16 @@ use super::record::Record;
 use super::*;
 use crate::ids::{Key, Keyspace};
 use crate::rng::{Chance, Seed};
-use crate::store::{Kind, Store, Version};
+use crate::store::{Store, Type, Version};
 
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"s" };
 
 fn edit(store: &mut Store, mut change: impl FnMut(&mut StreamEdit<'_, '_>)) {
-    store.edit(KEY, Kind::Stream, None, Version(0), &mut |it| change(&mut StreamEdit::new(it)));
+    store.edit(KEY, Type::Stream, None, Version(0), &mut |it| change(&mut StreamEdit::new(it)));
 }
 
 fn stream(store: &Store) -> Stream<'_> {
-    Stream::of(store.get(KEY).and_then(|it| it.items(Kind::Stream).ok()).expect("a stream"))
+    Stream::of(store.get(KEY).and_then(|it| it.items(Type::Stream).ok()).expect("a stream"))
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_group_takes_all_its_records_along() {
         assert_eq!(stream.stream().pending(group, StreamId::MIN, StreamId::MAX).len(), 150);
         stream.remove_group(b"g", group);
     });
-    assert_eq!(store.get(KEY).and_then(|it| Some(it.items(Kind::Stream).ok()?.len())), Some(1));
+    assert_eq!(store.get(KEY).and_then(|it| Some(it.items(Type::Stream).ok()?.len())), Some(1));
     store.check();
 }
 
@@ -126,7 +126,7 @@ fn a_journal_undoes_the_changes_of_all_records() {
     let mut store = Store::with_layout(1, 0, 512);
     let mut chance = Chance::new(Seed::from_number(3), 0);
     let records = |store: &Store| {
-        let items = store.get(KEY).and_then(|it| it.items(Kind::Stream).ok()).expect("a stream");
+        let items = store.get(KEY).and_then(|it| it.items(Type::Stream).ok()).expect("a stream");
         items.iter().map(<[u8]>::to_vec).collect::<Vec<_>>()
     };
     let mut change = |it: &mut StreamEdit<'_, '_>| {

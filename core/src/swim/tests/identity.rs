@@ -67,8 +67,8 @@ fn the_duplicate_process_with_the_lower_incarnation_is_superseded() {
     world.start_as(12, namesake);
     world.run(10_000);
     let duplicate = Event::DuplicateNode { node: NodeId(2) };
-    assert!(world.has_event(12, duplicate), "the new process has a lower incarnation");
-    assert!(!world.has_event(2, duplicate));
+    assert!(world.has_event(12, &duplicate), "the new process has a lower incarnation");
+    assert!(!world.has_event(2, &duplicate));
     for place in [1, 2, 3] {
         assert_eq!(world.view(place, 2).map(|member| member.address), Some(address(2)));
     }
@@ -84,7 +84,7 @@ fn a_superseded_process_takes_over_when_the_other_dies() {
     world.start_as(12, namesake);
     world.run(30_000);
     assert!(
-        world.has_event(2, Event::DuplicateNode { node: NodeId(2) }),
+        world.has_event(2, &Event::DuplicateNode { node: NodeId(2) }),
         "the old process is superseded"
     );
     assert_eq!(world.view(1, 2).map(|member| member.address), Some(address(12)));
@@ -104,7 +104,7 @@ fn a_duplicate_process_may_join_through_its_namesake() {
     namesake.incarnation = 90;
     world.start_as(12, namesake);
     world.run(2_000);
-    assert!(world.has_event(12, Event::DuplicateNode { node: NodeId(2) }));
+    assert!(world.has_event(12, &Event::DuplicateNode { node: NodeId(2) }));
 }
 
 #[test]
@@ -163,7 +163,7 @@ pub(super) fn clusters_keep_apart(bug: Bug) -> Result<(), &'static str> {
     if world.view(1, 3).is_some() || world.view(3, 1).is_some() {
         return Err("two clusters have merged");
     }
-    if !world.has_event(1, Event::ForeignCluster) {
+    if !world.has_event(1, &Event::ForeignCluster) {
         return Err("the datagram was not reported");
     }
     Ok(())

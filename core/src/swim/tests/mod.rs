@@ -210,7 +210,7 @@ impl World {
             "no timer is overdue after a turn"
         );
         for event in host.out.events.drain(..) {
-            host.events.push((now, event));
+            host.events.push((now, event.clone()));
             let Event::Member { node, liveness, incarnation } = event else { continue };
             let before = host.seen.insert(node, (incarnation, liveness));
             self.went_backwards |= before.is_some_and(|before| before > (incarnation, liveness));
@@ -276,8 +276,8 @@ impl World {
         events.filter(|(_, event)| is(event)).count()
     }
 
-    fn has_event(&self, place: u32, event: Event) -> bool {
-        self.hosts[&place].events.iter().any(|&(_, happened)| happened == event)
+    fn has_event(&self, place: u32, event: &Event) -> bool {
+        self.hosts[&place].events.iter().any(|(_, happened)| happened == event)
     }
 }
 

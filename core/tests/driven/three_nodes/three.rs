@@ -305,9 +305,9 @@ impl Three {
         let id = NodeId(at as u32 + 1);
         let mut config = EngineConfig::new(ClusterId(7), id);
         config.limits = self.limits.clone();
+        config.budget = self.budget;
         let recovery = host::recovery(config, &self.placement, id.0.into(), &files)
-            .with_ring(self.ring.clone(), Member::new(id))
-            .with_budget(self.budget);
+            .with_ring(self.ring.clone(), Member::new(id));
         let host = Host::start(recovery, files, now(self.now, wall_ahead), self.now);
         let mut host = host.expect("the files are intact");
         // Tests look at the events of turns.

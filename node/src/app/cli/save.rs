@@ -21,7 +21,7 @@ use driftless::backup::{Form, Format, Writer};
 use driftless::value::{Shape, elements, is_wrong_type};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::rdb::{self, HashField};
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 use serde_json::json;
 
 use super::super::reader::{Batch, Reader, Value};
@@ -244,7 +244,7 @@ fn look(
     let mut found = Vec::with_capacity(keys.len());
     let commands = keys.iter().flat_map(|(key, shape)| {
         let deadline = || vec![b"PEXPIRETIME", &key[..]];
-        let is_stream = matches!(shape, Shape::Plain(Kind::Stream));
+        let is_stream = matches!(shape, Shape::Plain(Type::Stream));
         let read = if is_stream { vec![b"DUMP", &key[..]] } else { shape.read_command(key) };
         [deadline(), read, deadline()]
     });
@@ -312,15 +312,16 @@ impl Entry {
             }
         };
         match kind {
-            Kind::Stream => return Ok(self.elements.concat()),
-            Kind::String => {
+            Type::Stream => return Ok(self.elements.concat()),
+            Type::Json => unreachable!("a document has the shape of a module"),
+            Type::String => {
                 rdb::put_payload(out, |out| {
                     rdb::put_text(out, all.clone().map(<[u8]>::len).sum(), all)
                 });
             }
-            Kind::List => rdb::put_payload(out, |out| rdb::put_list(out, count, all)),
-            Kind::Set => rdb::put_payload(out, |out| rdb::put_set(out, count, all)),
-            Kind::Hash => {
+            Type::List => rdb::put_payload(out, |out| rdb::put_list(out, count, all)),
+            Type::Set => rdb::put_payload(out, |out| rdb::put_set(out, count, all)),
+            Type::Hash => {
                 let field = |(name, value)| HashField {
                     name,
                     value,
@@ -328,7 +329,7 @@ impl Entry {
                 };
                 rdb::put_payload(out, |out| rdb::put_hash(out, || pairs().map(field)));
             }
-            Kind::SortedSet => {
+            Type::SortedSet => {
                 let score =
                     |text| str::from_utf8(text).ok()?.parse().ok().filter(|it: &f64| !it.is_nan());
                 let scored = pairs().map(|(member, text)| Some((member, score(text)?)));

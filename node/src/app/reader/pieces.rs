@@ -7,7 +7,7 @@ use std::io;
 
 use driftless::value::{Shape, elements};
 use driftless_core::rdb::{self, Form, HashField};
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 
 use super::budget::Budget;
 use super::packed::Packed;
@@ -68,14 +68,15 @@ impl<'a> PagedRead<'a> {
             None => return Err(Stop::Refused(format!("Driftless has no type {name}"))),
         };
         let length = count(&self.ask(length_command(kind), &[])?).ok_or_else(unexpected)?;
-        unchanged(length > 0 || matches!(kind, Kind::String | Kind::Stream))?;
+        unchanged(length > 0 || matches!(kind, Type::String | Type::Stream))?;
         Ok(Some(match kind {
-            Kind::String => self.string(length)?,
-            Kind::List => self.list(length)?,
-            Kind::SortedSet => self.sorted_set(length)?,
-            Kind::Set => self.set(length)?,
-            Kind::Hash => self.hash(length)?,
-            Kind::Stream => stream::read(&mut self, length)?,
+            Type::String => self.string(length)?,
+            Type::List => self.list(length)?,
+            Type::SortedSet => self.sorted_set(length)?,
+            Type::Set => self.set(length)?,
+            Type::Hash => self.hash(length)?,
+            Type::Stream => stream::read(&mut self, length)?,
+            Type::Json => unreachable!("a document has the shape of a module"),
         }))
     }
 

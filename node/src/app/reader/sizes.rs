@@ -3,7 +3,7 @@
 use std::io;
 
 use driftless::value::Shape;
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 
 use super::{final_answers, is_error};
 use crate::app::resp::{Answer, Connection};
@@ -61,7 +61,7 @@ fn by_lengths(connection: &mut Connection, keys: &[Vec<u8>]) -> io::Result<Vec<S
     let types = final_answers(connection, keys.iter().map(|key| [b"TYPE", &key[..]]))?;
     let shape = |answer| if let Answer::Simple(name) = answer { Shape::named(&name) } else { None };
     // A missing key has the length of an empty string.
-    let missing = Shape::Plain(Kind::String);
+    let missing = Shape::Plain(Type::String);
     let shapes: Vec<_> = types.into_iter().map(|it| shape(it).unwrap_or(missing)).collect();
     let command = |shape: &Shape| match shape {
         Shape::Plain(kind) => length_command(*kind),
@@ -70,20 +70,21 @@ fn by_lengths(connection: &mut Connection, keys: &[Vec<u8>]) -> io::Result<Vec<S
     };
     let commands = shapes.iter().zip(keys).map(|(shape, key)| [command(shape).as_bytes(), key]);
     let size = |(length, shape): (&Answer, &Shape)| match (count(length), shape) {
-        (Some(bytes), Shape::Plain(Kind::String)) => Size::Known(bytes),
+        (Some(bytes), Shape::Plain(Type::String)) => Size::Known(bytes),
         (elements, _) => Size::Guessed(elements.unwrap_or(0).saturating_mul(ELEMENT_BYTES)),
     };
     Ok(final_answers(connection, commands)?.iter().zip(&shapes).map(size).collect())
 }
 
-pub(super) fn length_command(kind: Kind) -> &'static str {
+pub(super) fn length_command(kind: Type) -> &'static str {
     match kind {
-        Kind::String => "STRLEN",
-        Kind::List => "LLEN",
-        Kind::Set => "SCARD",
-        Kind::Hash => "HLEN",
-        Kind::SortedSet => "ZCARD",
-        Kind::Stream => "XLEN",
+        Type::String => "STRLEN",
+        Type::List => "LLEN",
+        Type::Set => "SCARD",
+        Type::Hash => "HLEN",
+        Type::SortedSet => "ZCARD",
+        Type::Stream => "XLEN",
+        Type::Json => unreachable!("a document has the shape of a module"),
     }
 }
 

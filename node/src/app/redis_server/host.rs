@@ -8,7 +8,7 @@ use std::{io, thread};
 use driftless::settings::Settings;
 use driftless::standalone::{Host, Occasion, Running, Save};
 use driftless::{NodeError, log, usage};
-use driftless_core::extra::STANDALONE;
+use driftless_core::config::STANDALONE;
 use rustix::fs::Mode;
 use rustix::process::{Signal, umask};
 

@@ -16,7 +16,7 @@ use std::{fmt, process};
 use driftless::disk::{Claim, Disk, Disks, Found, private_file};
 use driftless::settings::Settings;
 use driftless::{NodeError, usage};
-use driftless_core::extra::SyncedEnd;
+use driftless_core::config::SyncedEnd;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId};
 

@@ -170,7 +170,7 @@ impl Spooled {
             Type::SortedSet => (rdb::Form::Zset, behind(count)),
             Type::Stream => stream.finish(keeps_active_times),
             Type::Hash => return put_hash(out, name, count, earliest, &spool),
-            _ => unreachable!("the value of a module has no form"),
+            Type::Json => unreachable!("the value of a module has no form"),
         };
         out.begin_record(form.byte(), name)?;
         for (bytes, range) in sections {

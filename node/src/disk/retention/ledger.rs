@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
-use driftless_core::extra::ExtraEvent;
+use driftless_core::event::Flush;
 use driftless_core::{NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -96,9 +96,8 @@ impl Ledger {
         self.change(|it| it.unbroken_from_ms = it.unbroken_from_ms.max(end + UNCERTAIN_MS));
     }
 
-    /// Notes it if a client has sent a flush to this node.
-    pub(crate) fn note_event(self: &Arc<Self>, node: NodeId, event: &ExtraEvent) {
-        let ExtraEvent::Flush(flush) = event else { return };
+    /// Notes that a client has sent a flush to this node.
+    pub(crate) fn note_flush(self: &Arc<Self>, node: NodeId, flush: &Flush) {
         self.change(|Facts { flushes, .. }| {
             if flushes.len() >= Self::MOST_FLUSHES {
                 flushes.pop_front();

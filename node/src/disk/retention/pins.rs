@@ -11,8 +11,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use driftless_core::extra::AppliedFlush;
-use driftless_core::{FileId, WallTime};
+use driftless_core::{AppliedFlush, FileId, WallTime};
 
 use super::{after, lock};
 use crate::clock;

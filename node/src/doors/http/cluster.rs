@@ -248,8 +248,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         json!({"partition": id.0, "term": term, "keys": keys, "commands": commands})
     };
     let leads: Vec<_> = leads.iter().map(claim).collect();
-    let by_type =
-        store::Type::ALL.iter().map(|it| (it.name(), context.status.module_keys.count(*it, keys)));
+    let by_type = store::Type::ALL.map(store::Type::name).into_iter().zip(keys.by_type);
     let mut stats = json!({
         "node_id": name(context.node),
         "version": driftless_core::VERSION,

@@ -10,7 +10,7 @@ use axum::extract::{Query, State};
 use axum::http::{HeaderMap, Uri};
 use axum::{Extension, Json};
 use driftless_core::ids::Key;
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -94,7 +94,7 @@ async fn read(
     let Some(mut outline) = Outline::read(session, name).await? else { return Ok(None) };
     let bytes = count * STRING_ROW_BYTES;
     let rows = match outline.shape {
-        Shape::Plain(Kind::String) => {
+        Shape::Plain(Type::String) => {
             vec![json!([outline.start_of_string(session, bytes).await?])]
         }
         Shape::Plain(kind) => {
@@ -154,7 +154,7 @@ impl<'a> Outline<'a> {
         bytes: u64,
     ) -> Result<Value, CommandError> {
         // The range has one byte more, which shows whether the cut splits a character.
-        let start = self.rows(session, Kind::String, bytes + 1).await?.concat().concat();
+        let start = self.rows(session, Type::String, bytes + 1).await?.concat().concat();
         Ok(shown_word(start_of(&start, bytes as usize), self.length))
     }
 
@@ -183,7 +183,7 @@ impl<'a> Outline<'a> {
     async fn first_page(
         &self,
         session: &mut Session,
-        kind: Kind,
+        kind: Type,
         most: u64,
     ) -> Result<Vec<Row>, CommandError> {
         let mean = self.memory_bytes.map_or(0, |bytes| bytes / self.length.max(1));
@@ -210,7 +210,7 @@ impl<'a> Outline<'a> {
     async fn rows(
         &self,
         session: &mut Session,
-        kind: Kind,
+        kind: Type,
         count: u64,
     ) -> Result<Vec<Row>, CommandError> {
         let last = (count - 1).to_string();
@@ -219,36 +219,38 @@ impl<'a> Outline<'a> {
         let last = last.as_bytes();
         let count = count.as_bytes();
         let command: Vec<&[u8]> = match kind {
-            Kind::String => vec![b"GETRANGE", name, b"0", last],
-            Kind::List => vec![b"LRANGE", name, b"0", last],
-            Kind::Set => vec![b"SSCAN", name, b"0", b"COUNT", count],
-            Kind::Hash => vec![b"HSCAN", name, b"0", b"COUNT", count],
-            Kind::SortedSet => vec![b"ZRANGE", name, b"0", last, b"WITHSCORES"],
-            Kind::Stream => vec![b"XREVRANGE", name, b"+", b"-", b"COUNT", count],
+            Type::String => vec![b"GETRANGE", name, b"0", last],
+            Type::List => vec![b"LRANGE", name, b"0", last],
+            Type::Set => vec![b"SSCAN", name, b"0", b"COUNT", count],
+            Type::Hash => vec![b"HSCAN", name, b"0", b"COUNT", count],
+            Type::SortedSet => vec![b"ZRANGE", name, b"0", last, b"WITHSCORES"],
+            Type::Stream => vec![b"XREVRANGE", name, b"+", b"-", b"COUNT", count],
+            Type::Json => unreachable!("a document has the shape of a module"),
         };
         let rows = rows_in(kind, session.run_uncounted(&command).await?);
         rows.ok_or_else(|| CommandError::Uncertain("UNKNOWN unexpected answer of the node".into()))
     }
 }
 
-fn length_command(kind: Kind) -> &'static [u8] {
+fn length_command(kind: Type) -> &'static [u8] {
     match kind {
-        Kind::String => b"STRLEN",
-        Kind::List => b"LLEN",
-        Kind::Set => b"SCARD",
-        Kind::Hash => b"HLEN",
-        Kind::SortedSet => b"ZCARD",
-        Kind::Stream => b"XLEN",
+        Type::String => b"STRLEN",
+        Type::List => b"LLEN",
+        Type::Set => b"SCARD",
+        Type::Hash => b"HLEN",
+        Type::SortedSet => b"ZCARD",
+        Type::Stream => b"XLEN",
+        Type::Json => unreachable!("a document has the shape of a module"),
     }
 }
 
-fn rows_in(kind: Kind, answer: Answer) -> Option<Vec<Row>> {
+fn rows_in(kind: Type, answer: Answer) -> Option<Vec<Row>> {
     let (cursors, width) = match kind {
-        Kind::String | Kind::List => (0, 1),
-        Kind::Set => (1, 1),
-        Kind::Hash => (1, 2),
-        Kind::SortedSet => (0, 2),
-        Kind::Stream => {
+        Type::String | Type::List | Type::Json => (0, 1),
+        Type::Set => (1, 1),
+        Type::Hash => (1, 2),
+        Type::SortedSet => (0, 2),
+        Type::Stream => {
             let row = |(id, words): (Vec<u8>, Row)| std::iter::once(id).chain(words).collect();
             return Some(entries(answer)?.into_iter().map(row).collect());
         }

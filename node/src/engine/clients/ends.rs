@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::{ClientId, Standing};
-use driftless_recording::{ExtraInput, Input, RecordedTurn};
+use driftless_recording::{Input, RecordedTurn};
 
 use super::{Client, Clients};
 use crate::engine::connection::State;
@@ -27,7 +27,7 @@ impl Clients {
         }
         for id in std::mem::take(&mut self.ended) {
             if self.open.get(id as usize).is_some_and(Client::is_broken) {
-                turn.give_extra(&ExtraInput::ClientUnreachable(ClientId(id)));
+                turn.give(&Input::ClientUnreachable(ClientId(id)));
             }
             match self.open.get(id as usize) {
                 // The engine puts back an element that it is taking for a client that is gone.

@@ -26,7 +26,6 @@ use crate::check::batch::{self, Forwarded, Streams};
 use crate::check::cluster_view::Violations;
 use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
 use crate::check::losses::Eviction;
-pub use crate::compat::reply_matches_commit::*;
 use crate::excuse::Excuse;
 use crate::trace::show_bytes;
 

@@ -27,7 +27,6 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use crate::check::observe::{NodeSet, Observed, ReplicaState, Voters};
-pub use crate::compat::promise_is_durable::*;
 
 /// The name in violations.
 pub const NAME: &str = "PromiseIsDurable";

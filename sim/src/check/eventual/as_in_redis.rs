@@ -4,7 +4,7 @@
 //!
 //! Finds: `TimeFromClockAlone`.
 
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 use driftless_core::{Key, NodeId, WallTime};
 
 use super::ledger::Written;
@@ -75,30 +75,30 @@ fn apply(key: Option<&Shown>, words: &[&str], now: WallTime) -> Result<Option<Sh
     let existing = || key.cloned().ok_or(Stop::Fails);
     Ok(Some(match *words {
         ["DEL", _] => return Ok(None),
-        ["SET" | "MSET", _, value] => put(Shown::new(Kind::String), &[("", value)]),
+        ["SET" | "MSET", _, value] => put(Shown::new(Type::String), &[("", value)]),
         ["SET", _, value, "PX", ms] => {
-            Shown { deadline: after(ms), ..put(Shown::new(Kind::String), &[("", value)]) }
+            Shown { deadline: after(ms), ..put(Shown::new(Type::String), &[("", value)]) }
         }
         ["APPEND", _, more] => {
-            let mut string = of_kind(Kind::String)?;
+            let mut string = of_kind(Type::String)?;
             string.elements.entry(Vec::new()).or_default().value.extend(more.bytes());
             string
         }
         ["PEXPIRE", _, ms] => Shown { deadline: after(ms), ..existing()? },
         ["PERSIST", _] => Shown { deadline: None, ..existing()? },
-        ["INCRBY", _, amount] => add(of_kind(Kind::String)?, "", amount)?,
-        ["HINCRBY", _, field, amount] => add(of_kind(Kind::Hash)?, field, amount)?,
-        ["ZINCRBY", _, amount, member] => add(of_kind(Kind::SortedSet)?, member, amount)?,
+        ["INCRBY", _, amount] => add(of_kind(Type::String)?, "", amount)?,
+        ["HINCRBY", _, field, amount] => add(of_kind(Type::Hash)?, field, amount)?,
+        ["ZINCRBY", _, amount, member] => add(of_kind(Type::SortedSet)?, member, amount)?,
         ["SADD", _, ref members @ ..] => {
-            put(of_kind(Kind::Set)?, &members.iter().map(|it| (*it, "")).collect::<Vec<_>>())
+            put(of_kind(Type::Set)?, &members.iter().map(|it| (*it, "")).collect::<Vec<_>>())
         }
-        ["HSET", _, field, value] => put(of_kind(Kind::Hash)?, &[(field, value)]),
-        ["ZADD", _, score, member] => put(of_kind(Kind::SortedSet)?, &[(member, score)]),
-        ["SREM", _, member] => without(of_kind(Kind::Set)?, member),
-        ["HDEL", _, field] => without(of_kind(Kind::Hash)?, field),
-        ["ZREM", _, member] => without(of_kind(Kind::SortedSet)?, member),
-        ["HPEXPIRE", _, ms, "FIELDS", "1", field] => end(of_kind(Kind::Hash)?, field, after(ms))?,
-        ["HPERSIST", _, "FIELDS", "1", field] => end(of_kind(Kind::Hash)?, field, None)?,
+        ["HSET", _, field, value] => put(of_kind(Type::Hash)?, &[(field, value)]),
+        ["ZADD", _, score, member] => put(of_kind(Type::SortedSet)?, &[(member, score)]),
+        ["SREM", _, member] => without(of_kind(Type::Set)?, member),
+        ["HDEL", _, field] => without(of_kind(Type::Hash)?, field),
+        ["ZREM", _, member] => without(of_kind(Type::SortedSet)?, member),
+        ["HPEXPIRE", _, ms, "FIELDS", "1", field] => end(of_kind(Type::Hash)?, field, after(ms))?,
+        ["HPERSIST", _, "FIELDS", "1", field] => end(of_kind(Type::Hash)?, field, None)?,
         _ => return Err(Stop::Unknown),
     }))
 }

@@ -7,7 +7,7 @@ use driftless_core::crdt::{BatchView, RecordContent, RecordView};
 use driftless_core::dots::{Actor, Dot, Seen};
 use driftless_core::placement::{KeyspaceSet, Partitioning};
 use driftless_core::ring::Ack;
-use driftless_core::store::{Kind, Store, Version};
+use driftless_core::store::{Store, Type, Version};
 use driftless_core::{Event, Index, Key, Keyspace, NodeId, PartitionId, Stamp, WallTime};
 
 use super::ledger::{Kept, Written};
@@ -66,17 +66,17 @@ impl Fixture {
 
     pub(super) fn set(&mut self, node: u32, key: &str, value: &str) -> Dot {
         let content =
-            RecordContent::Value { kind: Kind::String, bytes: value.into(), deadline: None };
+            RecordContent::Value { kind: Type::String, bytes: value.into(), deadline: None };
         self.write(node, (key, None), content)
     }
 
     pub(super) fn add_member(&mut self, node: u32, key: &str, member: &str) -> Dot {
-        let content = RecordContent::Value { kind: Kind::Set, bytes: Vec::new(), deadline: None };
+        let content = RecordContent::Value { kind: Type::Set, bytes: Vec::new(), deadline: None };
         self.write(node, (key, Some(member)), content)
     }
 
     pub(super) fn increment(&mut self, node: u32, key: &str, amount: i128) -> Dot {
-        self.write(node, (key, None), RecordContent::Slot { kind: Kind::String, amount })
+        self.write(node, (key, None), RecordContent::Slot { kind: Type::String, amount })
     }
 
     pub(super) fn delete(&mut self, node: u32, key: &str) -> Dot {
@@ -287,10 +287,10 @@ impl Fixture {
             let records = held.clone().filter(|it| it.record.key == *name).collect();
             let Some(shown) = Shown::of_records(records, WallTime(0)) else { continue };
             let key = Key { keyspace: KEYSPACE, name };
-            if shown.kind == Kind::String {
+            if shown.kind == Type::String {
                 store.set(key, &shown.elements[&b""[..]].value[..], None, Version(1));
             } else {
-                let members = store.collect(Kind::Set, |set| {
+                let members = store.collect(Type::Set, |set| {
                     shown.elements.keys().for_each(|member| set.put(member));
                 });
                 store.set_items(key, &members, Version(1));

@@ -9,7 +9,7 @@
 
 use driftless_core::crdt::RecordContent;
 use driftless_core::dots::Dot;
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 use driftless_core::{Stamp, WallTime};
 
 use super::ledger::{Ledger, Written};
@@ -20,7 +20,7 @@ pub(super) fn note(ledger: &mut Ledger, dot: Dot, now: WallTime) {
     let is_unasked = |it: &Written| {
         let is_its_string = |rival: &Written| {
             rival.record.time == it.record.time
-                && matches!(rival.record.content, RecordContent::Value { kind: Kind::String, .. })
+                && matches!(rival.record.content, RecordContent::Value { kind: Type::String, .. })
         };
         it.record.content == RecordContent::Tombstone
             && it.record.time < Stamp::at(now)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::crdt::{RENEWAL, RecordContent, RecordView};
 use driftless_core::dots::Dot;
-use driftless_core::store::{Kind, Score};
+use driftless_core::store::{Score, Type};
 use driftless_core::{Key, Keyspace, NodeId, Stamp, WallTime};
 
 use crate::check::Moment;
@@ -78,7 +78,7 @@ impl Written {
     }
 
     /// The type of a value or slot.
-    pub(super) fn kind(&self) -> Option<Kind> {
+    pub(super) fn kind(&self) -> Option<Type> {
         match self.record.content {
             RecordContent::Value { kind, .. } | RecordContent::Slot { kind, .. } => Some(kind),
             RecordContent::Deadline(_) | RecordContent::Tombstone => None,
@@ -104,7 +104,7 @@ impl Written {
         let content = &self.record.content;
         matches!(
             content,
-            RecordContent::Tombstone | RecordContent::Value { kind: Kind::String, .. }
+            RecordContent::Tombstone | RecordContent::Value { kind: Type::String, .. }
         )
     }
 
@@ -139,13 +139,13 @@ impl std::fmt::Display for Written {
         let member = element.as_deref().unwrap_or_default();
         let hash = if element.is_some() { "H" } else { "" };
         let command = match content {
-            RecordContent::Value { kind: Kind::Set, .. } => format!("SADD {cell}"),
-            RecordContent::Value { kind: Kind::SortedSet, bytes, .. } => {
+            RecordContent::Value { kind: Type::Set, .. } => format!("SADD {cell}"),
+            RecordContent::Value { kind: Type::SortedSet, bytes, .. } => {
                 let score = bytes.first_chunk().map_or(0, |it| u64::from_be_bytes(*it));
                 format!("ZADD {key} {} {member}", Score(score).number())
             }
             RecordContent::Value { bytes, .. } => format!("{hash}SET {cell} {}", show_bytes(bytes)),
-            RecordContent::Slot { kind: Kind::SortedSet, amount } => {
+            RecordContent::Slot { kind: Type::SortedSet, amount } => {
                 format!("ZINCRBY {key} {} {member}", f64::from_bits(*amount as u64))
             }
             RecordContent::Slot { amount, .. } => format!("{hash}INCRBY {cell} {amount}"),

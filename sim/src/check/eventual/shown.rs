@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use driftless_core::crdt::RecordContent;
-use driftless_core::store::{Content, Field, Kind, Score, Store, score_of};
+use driftless_core::store::{Content, Field, Score, Store, Type, score_of};
 use driftless_core::{Key, WallTime};
 
 use super::ledger::Written;
@@ -13,7 +13,7 @@ use super::ledger::Written;
 /// A key that exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
-    pub(super) kind: Kind,
+    pub(super) kind: Type,
     pub(super) deadline: Option<WallTime>,
     /// By name. A string is one element without a name.
     pub(super) elements: BTreeMap<Vec<u8>, Element>,
@@ -36,20 +36,20 @@ impl Element {
 
 impl Shown {
     /// A key without elements yet.
-    pub(super) fn new(kind: Kind) -> Self {
+    pub(super) fn new(kind: Type) -> Self {
         Self { kind, deadline: None, elements: BTreeMap::new() }
     }
 
     /// What a view shows at a time.
     pub fn in_view(view: &Store, key: Key<'_>, now: WallTime) -> Option<Self> {
         let value = view.get(key)?;
-        let kind = value.content.kind();
+        let kind = value.content.value_type();
         let element = |item: &[u8]| match kind {
-            Kind::Hash => {
+            Type::Hash => {
                 let Field { name, value, expires_at } = Field::of(item);
                 (name.to_vec(), Element { value: value.to_vec(), deadline: expires_at })
             }
-            Kind::SortedSet => {
+            Type::SortedSet => {
                 let (score, name) = score_of(item);
                 (name.to_vec(), Element::lasting(score.number().to_string().into_bytes()))
             }
@@ -72,7 +72,7 @@ impl Shown {
             if name.is_none() {
                 shown.deadline = deadline;
             }
-            let deadline = deadline.filter(|_| shown.kind == Kind::Hash);
+            let deadline = deadline.filter(|_| shown.kind == Type::Hash);
             let element = value.map(|value| Element { value, deadline });
             shown.elements.extend(element.map(|element| (name.unwrap_or_default(), element)));
         }
@@ -95,11 +95,11 @@ fn read_cell(records: &[&Written]) -> (Option<Vec<u8>>, Option<WallTime>) {
     let mut score = None;
     for written in records {
         match &written.record.content {
-            RecordContent::Value { kind: Kind::SortedSet, bytes, .. } => {
+            RecordContent::Value { kind: Type::SortedSet, bytes, .. } => {
                 let bytes = bytes.first_chunk().expect("a score has 8 bytes");
                 score = Some(Score(u64::from_be_bytes(*bytes)).number());
             }
-            RecordContent::Slot { kind: Kind::SortedSet, amount } => {
+            RecordContent::Slot { kind: Type::SortedSet, amount } => {
                 *score.get_or_insert(0.0) += f64::from_bits(*amount as u64);
             }
             RecordContent::Value { bytes, deadline: own, .. } => {
@@ -136,7 +136,7 @@ impl fmt::Display for Described<'_> {
         for (name, Element { value, deadline }) in &shown.elements {
             let name = name.escape_ascii();
             let value = value[..value.len().min(24)].escape_ascii();
-            let sign = if matches!(shown.kind, Kind::String | Kind::Set) { "" } else { "=" };
+            let sign = if matches!(shown.kind, Type::String | Type::Set) { "" } else { "=" };
             write!(formatter, " [{name}{sign}{value}{}]", until(*deadline).unwrap_or_default())?;
         }
         Ok(())

@@ -6,7 +6,7 @@
 //! Finds: `SlotsOfOneActorAddUp`, `TakenWriteRepeated`.
 
 use driftless_core::crdt::RecordContent;
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 
 use super::ledger::{Kept, Place, Written};
 use super::partition::Partition;
@@ -89,7 +89,7 @@ pub(super) fn excuse(partition: &Partition, counter: &Place, digit: usize) -> Op
     let has_it = |it: &&Written| {
         let RecordContent::Slot { kind, amount } = it.record.content else { return false };
         let sum =
-            if kind == Kind::SortedSet { f64::from_bits(amount as u64) as i128 } else { amount };
+            if kind == Type::SortedSet { f64::from_bits(amount as u64) as i128 } else { amount };
         sum >> (2 * digit) & 3 != 0
     };
     let slots: Vec<_> = partition.ledger.at(counter).filter(has_it).collect();
@@ -122,7 +122,7 @@ mod tests {
             let (number, _) = sums.next();
             sums.answered(number, outcome);
         }
-        let mut shown = Shown::new(Kind::String);
+        let mut shown = Shown::new(Type::String);
         shown.elements.insert(Vec::new(), Element::lasting(value.to_string().into_bytes()));
         sums.check((b"sum0", Some(&shown)), |_| !is_whole, &mut found);
         found.list().is_empty()

@@ -24,7 +24,7 @@ use crate::command::spec::{Argument, EDIT, KEY, KeySpec, Places, Spec, TAKE};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Items, Kind, Score, score_of};
+use crate::store::{Items, Score, Type, score_of};
 
 const fn reading(name: &'static str, arity: i8, run: Run) -> Spec {
     Spec::new(name, arity, run, READONLY).categories(GEO).level(Level::FURTHER_COMMANDS).keys(TAKE)
@@ -270,7 +270,7 @@ fn geodist<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
         return Err(texts::SYNTAX.into());
     }
     let unit = args.get(4).map_or(Ok(1.0), parse_unit)?;
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     match point_of(set, args.at(2)).zip(point_of(set, args.at(3))) {
         Some((one, other)) => put_distance(one.distance(other) / unit, reply),
         None => reply.null(),
@@ -301,7 +301,7 @@ fn put_each<'a>(
     reply: &mut Reply<'_>,
     put: impl Fn(Option<Point>, &mut Reply<'_>),
 ) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     view.afford(args.len())?;
     reply.array(args.len() - 2);
     args.iter().skip(2).for_each(|member| put(point_of(set, member), reply));

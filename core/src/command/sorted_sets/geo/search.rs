@@ -12,7 +12,7 @@ use crate::command::sorted_sets::geo::polygon::Polygon;
 use crate::command::sorted_sets::geo::{Wrong, parse_point, parse_unit, put_distance, put_point};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
-use crate::store::{Items, Kind, Score, score_of};
+use crate::store::{Items, Score, Type, score_of};
 
 /// To measure the distance of a member takes as long as to visit this many items.
 const MEASURE_STEPS: usize = 2;
@@ -324,7 +324,7 @@ pub(super) fn read<'a>(
     view: &View<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
-    let set = view.look_items(args.at(1), Kind::SortedSet)?;
+    let set = view.look_items(args.at(1), Type::SortedSet)?;
     match Query::parse(args, (syntax, false), set, view.edition) {
         Ok(query) => query.put(&query.find(set, |steps| view.afford(steps))?, reply),
         Err(Wrong(text)) => reply.error(&text),
@@ -340,7 +340,7 @@ pub(super) fn write<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     let mut keys = apply.keys()?;
-    let set = keys.items(args.at(syntax.positions().0), Kind::SortedSet)?;
+    let set = keys.items(args.at(syntax.positions().0), Type::SortedSet)?;
     let query = match Query::parse(args, (syntax, true), set, keys.spec.edition) {
         Ok(query) => query,
         Err(wrong) => return wrong.put(reply),
@@ -354,7 +354,7 @@ pub(super) fn write<'a>(
         let score = if query.stores_distance { Score::new(meters / query.unit) } else { *score };
         [&score.0.to_be_bytes(), *member].concat()
     });
-    let result = keys.collect(Kind::SortedSet, items)?;
+    let result = keys.collect(Type::SortedSet, items)?;
     keys.replace(destination, &result, reply);
     Ok(())
 }

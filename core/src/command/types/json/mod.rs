@@ -61,7 +61,7 @@ impl Spec {
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32, summary: &'static str) -> Spec {
     Spec::new(name, arity, run, flags)
         .level(TYPE.level)
-        .merges(Merging::Refused(Reason::Copies))
+        .merges(Merging::Refused(Reason::Nests))
         .categories(category::JSON)
         .docs(GROUP, SINCE, summary, "O(N) where N is the size of the document.")
 }

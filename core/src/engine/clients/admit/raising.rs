@@ -10,8 +10,8 @@ use crate::context::Context;
 use crate::engine::clients::admit::founding::Missing;
 use crate::engine::clients::admit::rise::{Rise, UPGRADE};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
+use crate::event::Event;
 use crate::eventual::is_founded;
-use crate::extra::ExtraEvent;
 use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
 use crate::ring::{Change, Level};
@@ -182,7 +182,7 @@ impl Raising {
         let rise = wanted.filter(is_possible)?;
         self.asked = rise.level();
         if self.asked != before && context.ring.epoch().0 > 0 {
-            context.extra.events.push(ExtraEvent::Rise(rise));
+            context.out.events.push(Event::Rise(rise.into()));
         }
         Some(Change::Raise(context.ring.epoch(), self.asked))
     }

@@ -9,7 +9,7 @@ use alloc::string::String;
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Spec};
 use crate::config::{Flaw, planted};
-pub(super) use crate::extra::Rise;
+pub(super) use crate::event::Rise;
 use crate::ring::Level;
 
 pub(super) const UPGRADE: CommandId = CommandId::named("ring|upgrade");

@@ -78,8 +78,11 @@ impl Ranges {
         }
         // With names in order, a partition needs only one step if that may visit a whole page.
         let pages = context.config.limits.steps / query.limit();
-        let width =
-            if context.ordered_keyspaces.has(keyspace) { pages.clamp(1, WIDTH) } else { WIDTH };
+        let width = if context.config.ordered_keyspaces.has(keyspace) {
+            pages.clamp(1, WIDTH)
+        } else {
+            WIDTH
+        };
         context.sessions.room.take(query.memory());
         context.sessions.park(ticket, Parked::Range);
         let scan = Scan {

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use crate::command::connection::Saves;
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::extra::FinalSave;
 use crate::ids::ClientId;
 use crate::message::Ticket;
+use crate::outputs::FinalSave;
 use crate::resp::Proto;
 use crate::session::Parked;
 
@@ -65,7 +65,7 @@ impl Savers {
     /// Like [`Self::ask`], for a backup after which the driver stops.
     fn stop(&self, context: &mut Context<'_>) -> u64 {
         context.out.shutdown = Some(true);
-        context.extra.final_save = FinalSave::Required;
+        context.out.final_save = FinalSave::Required;
         self.saves.as_ref().map_or(0, |saves| saves.begun) + 1
     }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
-use crate::command::{self, Cursor, DBSIZE, Merge, MergeRule, Scope, Spec, Unresolved};
+use crate::command::{self, Cursor, DBSIZE, Merge, Scope, Spec, Unresolved};
 use crate::config::planted;
 use crate::context::{Context, Origin, Request, sample_options, writes};
 use crate::engine::clients::Asked;
@@ -243,7 +243,7 @@ impl Router {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let rule = MergeRule::Drawn(context.chance.bits());
+        let rule = Merge::Drawn(context.chance.bits());
         let gather = context.sessions.split(asked.ticket, rule, asked.proto, 2 * ids.len(), vec![]);
         if let Some(gather) = gather {
             gather.bound(context.config.limits.result_bytes, Vec::new());

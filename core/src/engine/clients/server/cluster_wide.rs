@@ -11,14 +11,14 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::connection::{Connection, Effect};
-use crate::command::{Merge, MergeRule};
+use crate::command::{Merge, merge};
+use crate::config::ClientSettings;
 use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
 use crate::engine::clients::Asked;
 use crate::engine::clients::server::client_ids::home_of;
 use crate::engine::clients::server::node_wide::NO_PARTITION;
-use crate::extra::ClientSettings;
 use crate::ids::NodeId;
 use crate::message::{AboutClients, Exchange, Message};
 use crate::resp::{Proto, Value, decode};
@@ -69,12 +69,12 @@ pub(in crate::engine::clients) fn is_upgraded(context: &Context<'_>) -> bool {
 }
 
 /// How to merge the parts that [`ClusterWide`] gives for a command with this effect.
-pub(super) fn merge_of(effect: &Effect, context: &Context<'_>) -> MergeRule {
+pub(super) fn merge_of(effect: &Effect, context: &Context<'_>) -> Merge {
     if matches!(effect, Effect::List(_)) {
-        return Merge::Lines.into();
+        return Merge::Lines;
     }
     let by_address = matches!(effect, Effect::Kill(filter) if filter.by_address());
-    MergeRule::Reached { by_address, is_upgraded: is_upgraded(context) }
+    Merge::Reached { by_address, is_upgraded: is_upgraded(context) }
 }
 
 impl ClusterWide {
@@ -201,7 +201,7 @@ impl OpenCommand {
         !self.unasked.is_empty() || !self.awaited.is_empty()
     }
 
-    /// A list leaves out the missed nodes. Otherwise see [`MergeRule::Reached`].
+    /// A list leaves out the missed nodes. Otherwise see [`Merge::Reached`].
     fn answer(&mut self, context: &mut Context<'_>) {
         assert!(self.unasked.is_empty() && self.awaited.is_empty(), "a node may still answer");
         if planted!(MissedNodeUnreported, context.flaw) {
@@ -210,7 +210,7 @@ impl OpenCommand {
         let parts: Vec<&[u8]> = self.parts.iter().map(Vec::as_slice).collect();
         context.answer(NO_PARTITION, self.origin, self.proto, |reply| {
             if self.is_list {
-                let merged = MergeRule::from(Merge::Lines).apply(&parts, 0..0, reply);
+                let merged = merge(Merge::Lines, &parts, 0..0, reply);
                 return merged.expect("each part was checked");
             }
             reply.array(1 + self.missed.len());

@@ -6,10 +6,10 @@ use alloc::string::String;
 use crate::command::{Scope, Spec, is_flush};
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::extra::{ExtraEvent, Flush};
+use crate::event::{Event, Flush};
 use crate::ids::ClientId;
 
-/// A turn with this many events reports no further flush.
+/// A turn reports no more flushes than this.
 const MOST: usize = 64;
 
 #[derive(Debug, Default)]
@@ -45,12 +45,13 @@ impl Flushes {
         let Some(client) = context.sessions.client(asked.ticket.client) else { return };
         let connection = &client.connection;
         let mut add = |spec: &'static Spec, keyspace| {
-            if is_flush(spec) && context.extra.events.len() < MOST {
+            let reported = context.out.events.iter().filter(|it| matches!(it, Event::Flush(_)));
+            if is_flush(spec) && reported.count() < MOST {
                 let user = String::from_utf8_lossy(connection.user()).into_owned();
                 let at = context.now.wall;
                 let address = connection.address_or_unknown().into();
                 let flush = Flush { command: spec.name, keyspace, at, user, address };
-                context.extra.events.push(ExtraEvent::Flush(flush));
+                context.out.events.push(Event::Flush(flush.into()));
             }
         };
         add(asked.spec, asked.keyspace);

@@ -80,7 +80,7 @@ impl Monitors {
         for (id, since) in &self.clients {
             if context.sessions.client(*id).is_some_and(|client| client.has_answered(*since)) {
                 let most = context.config.limits.result_bytes;
-                context.sessions.send_message(*id, line, most, (context.out, context.extra));
+                context.sessions.send_message(*id, line, most, context.out);
             }
         }
     }

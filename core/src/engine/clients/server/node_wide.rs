@@ -4,8 +4,8 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::connection::{self, Connection, Effect, ExtraFacts, KillFilter, put_list};
-use crate::command::{self, Merge, MergeRule, Spec};
+use crate::command::connection::{self, Connection, Effect, KillFilter, put_list};
+use crate::command::{self, Merge, Spec};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
 use crate::engine::clients::admit::founding::awaits_founding;
@@ -17,9 +17,9 @@ use crate::engine::clients::topology::Topology;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
-use crate::extra::FinalSave;
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
 use crate::message::{self, AboutClients, Agreed, Exchange, Handoff, Message, Ticket};
+use crate::outputs::FinalSave;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::session::{Client, ENGINE};
 
@@ -73,7 +73,7 @@ impl Clients {
                 *context.scratch = bytes;
                 return self.parked.savers.wait(asked, true, context);
             }
-            context.extra.final_save = final_save;
+            context.out.final_save = final_save;
         }
         if effect == Effect::Monitor {
             self.monitors.add(ticket);
@@ -246,22 +246,22 @@ impl Clients {
         };
         facts.in_cluster_mode = connection.in_cluster_mode;
         let topology = Topology::new(&self.router, context);
-        let mut extra = ExtraFacts { memory: self.reported.shown.as_ref(), ..<_>::default() };
-        extra.is_defragmenting = context.books.is_defragmenting();
+        facts.memory_report = self.reported.shown.as_ref();
+        facts.is_defragmenting = context.books.is_defragmenting();
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
             facts.cluster = Some(topology.cluster(connection));
-            extra.failed_slots = topology.failed_slots();
+            facts.failed_slots = topology.failed_slots();
         }
         if spec.name.starts_with("sentinel|") {
             facts.sentinel = Some(topology.sentinel(connection));
-            extra.sentinel_ports = &self.router.sentinel_ports;
+            facts.sentinel_ports = &self.router.sentinel_ports;
         }
         if spec.name == "module|list" {
             // A new cluster has no level yet, but a library that starts with it asks only once.
-            extra.has_modules = is_upgraded(context) || awaits_founding(context);
+            facts.has_modules = is_upgraded(context) || awaits_founding(context);
         }
         if matches!(spec.name, "hello" | "info" | "role") {
-            extra.role = topology.role(connection.in_cluster_mode);
+            facts.role = topology.role(connection.in_cluster_mode);
         }
         if spec.name.starts_with("ring|") {
             facts.ring = Some((context.ring, crate::engine::ring::silent(context.ring, context)));
@@ -276,8 +276,7 @@ impl Clients {
             }
         }
         let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);
-        let facts = (&facts, extra);
-        connection::execute_with(spec, args, connection, facts, context.now, &mut reply)
+        connection::execute(spec, args, connection, &facts, context.now, &mut reply)
     }
 
     /// Carries out the effect of a command on this engine. `own` is its client, if that is here.
@@ -285,7 +284,7 @@ impl Clients {
         &mut self,
         effect: &Effect,
         own: Option<ClientId>,
-        merge: Option<MergeRule>,
+        merge: Option<Merge>,
         proto: Proto,
         bytes: &mut Vec<u8>,
         context: &mut Context<'_>,
@@ -369,11 +368,11 @@ impl Clients {
 }
 
 /// How to merge the answers of all engines; `None` if this one answers alone.
-fn merge_of(spec: &Spec, effect: &Effect) -> Option<MergeRule> {
+fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
     match effect {
-        Effect::None if spec.name == "role" => Some(MergeRule::Roles),
-        Effect::None if spec.name == "info" => Some(Merge::Info.into()),
-        Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms.into()),
+        Effect::None if spec.name == "role" => Some(Merge::Roles),
+        Effect::None if spec.name == "info" => Some(Merge::Info),
+        Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms),
         Effect::None
         | Effect::ResetSlowLog
         | Effect::ForgetSpikes(_)
@@ -385,16 +384,16 @@ fn merge_of(spec: &Spec, effect: &Effect) -> Option<MergeRule> {
         | Effect::LoginFailed(_)
         | Effect::GeneratePassword { .. }
         | Effect::Shutdown { .. } => None,
-        Effect::ShowRefusals => Some(Merge::Concat.into()),
-        Effect::List(_) => Some(Merge::Lines.into()),
-        Effect::Kill(filter) if filter.by_address() => Some(Merge::Killed.into()),
-        Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum.into()),
+        Effect::ShowRefusals => Some(Merge::Concat),
+        Effect::List(_) => Some(Merge::Lines),
+        Effect::Kill(filter) if filter.by_address() => Some(Merge::Killed),
+        Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum),
         Effect::Pause { .. }
         | Effect::Unpause
         | Effect::Monitor
         | Effect::SetConfig(_)
         | Effect::ForgetRefusals
-        | Effect::ResetCounters => Some(Merge::AllOk.into()),
+        | Effect::ResetCounters => Some(Merge::AllOk),
     }
 }
 
@@ -420,7 +419,7 @@ fn ask_engines(
 fn kill(
     filter: &KillFilter,
     own: Option<ClientId>,
-    merge: Option<MergeRule>,
+    merge: Option<Merge>,
     reply: &mut Reply<'_>,
     context: &mut Context<'_>,
 ) {

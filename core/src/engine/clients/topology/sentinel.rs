@@ -90,9 +90,5 @@ fn publish(channel: &str, message: &str, context: &mut Context<'_>) {
         channel: channel.as_bytes(),
         message: message.as_bytes(),
     };
-    context.sessions.deliver(
-        &published,
-        context.config.limits.result_bytes,
-        (context.out, context.extra),
-    );
+    context.sessions.deliver(&published, context.config.limits.result_bytes, context.out);
 }

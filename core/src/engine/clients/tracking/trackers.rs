@@ -401,12 +401,7 @@ fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
     } else {
         reply.raw(keys);
     }
-    context.sessions.send_message(
-        id,
-        &bytes,
-        context.config.limits.result_bytes,
-        (context.out, context.extra),
-    );
+    context.sessions.send_message(id, &bytes, context.config.limits.result_bytes, context.out);
 }
 
 fn options_of<'c>(id: ClientId, context: &'c Context<'_>) -> Option<&'c TrackingOptions> {

@@ -36,7 +36,6 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
 use crate::eventual::is_founded;
-use crate::extra::ExtraEvent;
 use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::put_users;
@@ -531,7 +530,7 @@ impl Users {
             |it: &access::Users| *it.default_account().user.passwords() == Passwords::OfSettings;
         let reports = context.config.engine.0 == 0 && context.config.server.password.is_some();
         if reports && follows_settings(&before) && !follows_settings(&self.accounts) {
-            context.extra.events.push(ExtraEvent::PasswordOverridden);
+            context.out.events.push(Event::PasswordOverridden);
         }
         self.follow(&before, context);
     }

@@ -7,11 +7,11 @@ use crate::store::collection::integers::LENDING_SEED;
 use crate::store::collection::large::{Named, key_of};
 
 fn edit(store: &mut Store, version: u64, mut edit: impl FnMut(&mut Edit<'_>)) {
-    store.edit(key(&0), Kind::Set, None, Version(version), &mut edit);
+    store.edit(key(&0), Type::Set, None, Version(version), &mut edit);
 }
 
 fn has_numbers(store: &Store) -> bool {
-    let form = items_of(store, Kind::Set).to_collection().form;
+    let form = items_of(store, Type::Set).to_collection().form;
     matches!(form, Form::Large(large) if matches!(*large, Large::Integers(_)))
 }
 
@@ -44,11 +44,11 @@ fn integers_give_the_results_of_text() {
         if chance.chance(1, 100) {
             member.push(b'x');
         }
-        let len = if step == 1 { 0 } else { items_of(&stores[0], Kind::Set).len() };
+        let len = if step == 1 { 0 } else { items_of(&stores[0], Type::Set).len() };
         let is_put = len < 15 || step / 40 % 3 == 0;
         if !is_put && chance.chance(3, 4) {
             let rank = chance.up_to(len as u64 - 1) as usize;
-            member = items_of(&stores[1], Kind::Set).read_at(rank).expect("it exists").to_vec();
+            member = items_of(&stores[1], Type::Set).read_at(rank).expect("it exists").to_vec();
         }
         let is_undone = step > 1 && chance.chance(1, 8);
         let cursor = chance.bits() >> 31;
@@ -66,7 +66,7 @@ fn integers_give_the_results_of_text() {
             drop(store.close_journal());
             store.check();
             assert_ne!(store.verify(&mut 300), Some(false));
-            let set = items_of(store, Kind::Set);
+            let set = items_of(store, Type::Set);
             let mut found = Vec::new();
             let next = set.read_step(cursor, 3, &mut |item| found.push(item.to_vec()));
             (set.find(&member).is_some(), next, found, store.digest(), written(store, step))
@@ -91,7 +91,7 @@ fn only_the_shortest_text_of_a_number_is_stored_as_one() {
         edit(&mut store, 2, |set| assert!(!set.remove(member.as_bytes())));
         edit(&mut store, 3, |set| set.put(member.as_bytes()));
         assert_eq!(has_numbers(&store), numbers.contains(&member), "{member}");
-        assert!(items_of(&store, Kind::Set).read().any(|item| *item == *member.as_bytes()));
+        assert!(items_of(&store, Type::Set).read().any(|item| *item == *member.as_bytes()));
         store.check();
     }
 }
@@ -117,7 +117,7 @@ fn lent_members_follow_each_change() {
                 set.put(&member);
             }
         });
-        let set = items_of(&store, Kind::Set);
+        let set = items_of(&store, Type::Set);
         assert!(set.iter().eq(set.read().collect::<Vec<_>>().iter().map(AsRef::as_ref)));
         assert!(set.iter().eq(scan_steps(set).into_iter().flat_map(|(_, items)| items)));
         assert_eq!(set.get(&member), set.find(&member));
@@ -134,7 +134,7 @@ fn ids_of_nine_digits_take_four_bytes() {
         let id = chance.between(100_000_000, 999_999_999).to_string();
         edit(&mut store, step, |set| set.put(id.as_bytes()));
     }
-    let memory = items_of(&store, Kind::Set).to_collection().memory();
+    let memory = items_of(&store, Type::Set).to_collection().memory();
     assert!(memory <= 500 * 4 + 220, "the set takes {memory} bytes");
     assert_eq!(size_of::<Large>(), size_of::<Named>(), "other collections pay nothing for it");
 }

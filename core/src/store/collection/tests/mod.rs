@@ -10,10 +10,10 @@ use crate::ids::{Key, Keyspace};
 use crate::rng::{Chance, Seed};
 use crate::store::collection::Form;
 use crate::store::collection::large::Large;
-use crate::store::{Edit, Field, Items, Kind, Layout, Rollback, Score, Store, Version, score_of};
+use crate::store::{Edit, Field, Items, Layout, Rollback, Score, Store, Type, Version, score_of};
 use crate::time::WallTime;
 
-const KINDS: [Kind; 4] = [Kind::List, Kind::Set, Kind::Hash, Kind::SortedSet];
+const KINDS: [Type; 4] = [Type::List, Type::Set, Type::Hash, Type::SortedSet];
 /// The bounds of packed collections and pages: both small, so that trees split and join.
 const PACKED: usize = 60;
 const PAGE: usize = 96;
@@ -26,7 +26,7 @@ fn key(name: &u8) -> Key<'_> {
 }
 
 /// The kind of the collection that a key may hold.
-fn kind_of(name: u8) -> Kind {
+fn kind_of(name: u8) -> Type {
     KINDS[usize::from(name) % KINDS.len()]
 }
 
@@ -55,7 +55,7 @@ fn contents(store: &Store) -> Model {
         back.reverse();
         assert_eq!(copies, back, "a walk from the end finds the same items");
         assert_eq!(copies.len(), items.len());
-        if matches!(kind, Kind::Set | Kind::Hash) {
+        if matches!(kind, Type::Set | Type::Hash) {
             copies.sort();
         }
         found.insert(name[0], copies);
@@ -63,30 +63,30 @@ fn contents(store: &Store) -> Model {
     found
 }
 
-fn random_item(kind: Kind, chance: &mut Chance) -> Vec<u8> {
+fn random_item(kind: Type, chance: &mut Chance) -> Vec<u8> {
     let name = vec![chance.up_to(40) as u8; chance.up_to(3) as usize];
     let long = chance.chance(1, 40);
     let value = vec![chance.bits() as u8; chance.up_to(if long { 3000 } else { 9 }) as usize];
     let mut item = Vec::new();
     match kind {
-        Kind::Hash => {
+        Type::Hash => {
             let expires_at = chance.chance(1, 3).then(|| WallTime(chance.between(1, 9)));
             Field { name: &name, value: &value, expires_at }.put(&mut item);
         }
-        Kind::SortedSet => {
+        Type::SortedSet => {
             let score = Score::new(f64::from(chance.up_to(7) as u32) - 3.5);
             item.extend_from_slice(&score.0.to_be_bytes());
             item.extend_from_slice(&name);
         }
-        _ => item.extend_from_slice(if kind == Kind::List { &value } else { &name }),
+        _ => item.extend_from_slice(if kind == Type::List { &value } else { &name }),
     }
     item
 }
 
-fn name_of(kind: Kind, item: &[u8]) -> Vec<u8> {
+fn name_of(kind: Type, item: &[u8]) -> Vec<u8> {
     match kind {
-        Kind::Hash => Field::of(item).name.to_vec(),
-        Kind::SortedSet => score_of(item).1.to_vec(),
+        Type::Hash => Field::of(item).name.to_vec(),
+        Type::SortedSet => score_of(item).1.to_vec(),
         _ => item.to_vec(),
     }
 }
@@ -107,29 +107,29 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
     };
     let same = |other: &Vec<u8>| name_of(kind, other) == name_of(kind, &item);
     match (kind, what) {
-        (Kind::List, 0..=2) | (Kind::SortedSet, 0) => {
+        (Type::List, 0..=2) | (Type::SortedSet, 0) => {
             run(&mut |edit| edit.remove_at(from..to));
             items.drain(from..to);
         }
-        (Kind::List, 3) => {
+        (Type::List, 3) => {
             let ranks: Vec<_> = (from..items.len()).filter(|_| chance.chance(1, 4)).collect();
             run(&mut |edit| edit.remove_each(&ranks));
             ranks.iter().rev().for_each(|&rank| drop(items.remove(rank)));
         }
-        (Kind::List, 4..=5) if from < items.len() => {
+        (Type::List, 4..=5) if from < items.len() => {
             run(&mut |edit| edit.replace_at(from, &item));
             items[from] = item;
         }
-        (Kind::List, 6..=7) => {
+        (Type::List, 6..=7) => {
             run(&mut |edit| edit.push(&item));
             items.push(item);
         }
-        (Kind::List, _) => {
+        (Type::List, _) => {
             let at = [0, from, items.len()][chance.up_to(2) as usize];
             run(&mut |edit| edit.insert_at(at, &item));
             items.insert(at, item);
         }
-        (Kind::Set | Kind::Hash | Kind::SortedSet | Kind::String, 0..=3) => {
+        (Type::Set | Type::Hash | Type::SortedSet | Type::String, 0..=3) => {
             let exists = items.iter().any(same);
             run(&mut |edit| assert_eq!(edit.remove(&name_of(kind, &item)), exists));
             items.retain(|other| !same(other));
@@ -158,7 +158,7 @@ fn expire(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
     let mut removed = 0;
     model.retain(|name, items| {
         items.retain(|item| {
-            let has_ended = kind_of(*name) == Kind::Hash && Field::of(item).has_ended(now);
+            let has_ended = kind_of(*name) == Type::Hash && Field::of(item).has_ended(now);
             let stays = left.get(name).is_some_and(|items| items.contains(item));
             assert!(stays || has_ended, "a field was removed before its deadline");
             ended += u32::from(has_ended);
@@ -168,7 +168,7 @@ fn expire(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
         !items.is_empty()
     });
     assert_eq!(removed, ended.min(most));
-    let hashes = model.iter().filter(|(name, _)| kind_of(**name) == Kind::Hash);
+    let hashes = model.iter().filter(|(name, _)| kind_of(**name) == Type::Hash);
     let deadlines = hashes.flat_map(|(_, items)| items).filter_map(|it| Field::of(it).expires_at);
     assert_eq!(stores[0].next_deadline(), deadlines.min());
 }
@@ -342,10 +342,10 @@ fn patches_undo_a_write_as_copied_pages_do() {
 fn only_the_first_small_edits_of_a_journal_copy_no_page() {
     let mut store = store(1000);
     let first = |store: &Store| {
-        let list = store.get(key(&0)).expect("it exists").items(Kind::List).expect("it is a list");
+        let list = store.get(key(&0)).expect("it exists").items(Type::List).expect("it is a list");
         list.at(0).expect("it has elements").as_ptr()
     };
-    store.edit(key(&0), Kind::List, None, Version(1), &mut |list| {
+    store.edit(key(&0), Type::List, None, Version(1), &mut |list| {
         (0..2000_u32).for_each(|number| list.push(&number.to_le_bytes()));
     });
     let address = first(&store);
@@ -354,7 +354,7 @@ fn only_the_first_small_edits_of_a_journal_copy_no_page() {
     store.save(key(&0));
     let replace = |number: u32| {
         let element = number.to_be_bytes();
-        store.edit(key(&0), Kind::List, None, Version(2), &mut |it| it.replace_at(0, &element));
+        store.edit(key(&0), Type::List, None, Version(2), &mut |it| it.replace_at(0, &element));
         first(&store) == address
     };
     let is_in_place: Vec<_> = (0..100).map(replace).collect();
@@ -376,11 +376,11 @@ fn spoilt_collections_are_found() {
                     let name = u32::to_le_bytes(number);
                     let value = [7];
                     match kind {
-                        Kind::Hash => {
+                        Type::Hash => {
                             Field { name: &name, value: &value, expires_at: None }.put(&mut item);
                             edit.put(&item);
                         }
-                        Kind::List => edit.insert_at(0, &name),
+                        Type::List => edit.insert_at(0, &name),
                         _ => edit.put(&name),
                     }
                 }
@@ -401,7 +401,7 @@ fn spoilt_collections_are_found() {
 #[test]
 fn a_replaced_store_is_freed_in_steps() {
     let mut store = store(PAGE);
-    store.edit(key(&1), Kind::Set, None, Version(1), &mut |set| {
+    store.edit(key(&1), Type::Set, None, Version(1), &mut |set| {
         (0..2000_u32).for_each(|name| set.put(&name.to_le_bytes()));
     });
     store.begin_snapshot(Version(1));
@@ -423,11 +423,11 @@ fn a_scan_finds_each_item_that_stays() {
     let mut store = store(PAGE);
     let names = |from: u32, to: u32| (from..to).map(u32::to_le_bytes);
     let edit = |store: &mut Store, edit: &mut dyn FnMut(&mut Edit<'_>)| {
-        store.edit(key(&1), Kind::Set, None, Version(1), edit);
+        store.edit(key(&1), Type::Set, None, Version(1), edit);
     };
     edit(&mut store, &mut |set| names(0, 300).for_each(|name| set.put(&name)));
     let items = |store: &Store, visit: &mut dyn FnMut(Items<'_>)| {
-        visit(store.get(key(&1)).expect("the set exists").items(Kind::Set).expect("it is a set"));
+        visit(store.get(key(&1)).expect("the set exists").items(Type::Set).expect("it is a set"));
     };
     let mut found = Vec::new();
     let mut cursor = Some(0);
@@ -452,20 +452,20 @@ fn a_scan_finds_each_item_that_stays() {
 }
 
 /// An item with this name. The number is its score or its value, if it has one.
-fn item_with(kind: Kind, name: &str, number: u32) -> Vec<u8> {
+fn item_with(kind: Type, name: &str, number: u32) -> Vec<u8> {
     let name = name.as_bytes();
     let mut item = Vec::new();
     match kind {
-        Kind::Hash => {
+        Type::Hash => {
             Field { name, value: format!("{number}").as_bytes(), expires_at: None }.put(&mut item);
         }
-        Kind::SortedSet => item = [&Score::new(number.into()).0.to_be_bytes(), name].concat(),
+        Type::SortedSet => item = [&Score::new(number.into()).0.to_be_bytes(), name].concat(),
         _ => item = name.to_vec(),
     }
     item
 }
 
-fn items_of(store: &Store, kind: Kind) -> Items<'_> {
+fn items_of(store: &Store, kind: Type) -> Items<'_> {
     store.get(key(&0)).expect("the key exists").items(kind).expect("it has this kind")
 }
 
@@ -496,7 +496,7 @@ fn reloaded(source: &mut Store, page: usize, version: Version) -> Store {
 /// until it grows, and again once it has shrunk and passed through a snapshot.
 #[test]
 fn medium_collections_give_the_results_of_large_ones() {
-    for (kind, page) in [(Kind::Set, 320), (Kind::Hash, 320), (Kind::SortedSet, 1280)] {
+    for (kind, page) in [(Type::Set, 320), (Type::Hash, 320), (Type::SortedSet, 1280)] {
         let mut chance = Chance::new(Seed::from_number(1), 0);
         let mut stores = [store(16), store(page)];
         let mut model = BTreeMap::new();
@@ -542,13 +542,13 @@ fn medium_collections_give_the_results_of_large_ones() {
 
 #[test]
 fn medium_collections_take_little_more_than_their_items() {
-    let shapes = [(Kind::SortedSet, 100), (Kind::Set, 500), (Kind::List, 200), (Kind::Hash, 200)];
+    let shapes = [(Type::SortedSet, 100), (Type::Set, 500), (Type::List, 200), (Type::Hash, 200)];
     for (kind, count) in shapes {
         // Only ids of different lengths need slots.
         for (first, slot) in [(100_000_000, 0), (99_999_950, 2)] {
             let mut store = Store::new(1);
             store.edit(key(&0), kind, None, Version(1), &mut |edit| {
-                let add = if kind == Kind::List { Edit::push } else { Edit::put };
+                let add = if kind == Type::List { Edit::push } else { Edit::put };
                 (first..first + count)
                     .for_each(|id| add(edit, &item_with(kind, &format!("m{id}"), 7)));
             });

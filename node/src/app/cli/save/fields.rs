@@ -7,7 +7,7 @@
 use std::io;
 
 use driftless::value::Shape;
-use driftless_core::store::Kind;
+use driftless_core::store::Type;
 
 use super::{Answer, Connection, Entry, SENT_BYTES, TRIES, is_for_now, parts, refused, unexpected};
 
@@ -32,7 +32,7 @@ pub(super) fn add_deadlines(
     again: &mut Vec<Vec<u8>>,
 ) -> io::Result<Vec<Entry>> {
     let mut open = Vec::new();
-    let is_hash = |entry: &Entry| matches!(entry.shape, Shape::Plain(Kind::Hash));
+    let is_hash = |entry: &Entry| matches!(entry.shape, Shape::Plain(Type::Hash));
     for (at, entry) in entries.iter_mut().enumerate().filter(|(_, it)| is_hash(it)) {
         let elements = std::mem::take(&mut entry.elements);
         open.extend(parts(&elements, 2, PART_BYTES).map(|fields| Part::new(at, fields)));

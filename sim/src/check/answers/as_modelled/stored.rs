@@ -89,7 +89,7 @@ fn value(content: Content<'_>) -> Value {
         Type::SortedSet => Value::SortedSet(items.iter().map(score_of).map(member).collect()),
         Type::Stream => Value::Stream(stream(store::Stream::of(items))),
         Type::Json => Value::document(items.iter().collect::<Vec<_>>().concat()),
-        other => panic!("the model has no collection of the type {}", other.name()),
+        Type::String => panic!("a string is no collection"),
     }
 }
 

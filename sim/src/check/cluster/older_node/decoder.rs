@@ -60,7 +60,7 @@ impl Decoder {
 
     /// Looks at the types and hidden keys of a store, which its snapshots hold too.
     pub(super) fn store(&mut self, store: &Store) -> Read {
-        for kind in Type::ALL.iter().copied().filter(|kind| store.len_of_type(*kind) > 0) {
+        for kind in Type::ALL.into_iter().filter(|kind| store.len_of(*kind) > 0) {
             self.whole(&[formats::TYPE], &[kind as u8])?;
         }
         if store.len(Keyspace::SCRIPTS) > 0 {

@@ -13,7 +13,7 @@ use crate::ids::{Key, PartitionId};
 use crate::message::{Agreed, Rank};
 use crate::resp::ArgsBuffer;
 use crate::session::{Sender, UNCOUNTED_READ};
-use crate::store::Kind;
+use crate::store::Type;
 use crate::time::Instant;
 
 #[derive(Debug)]
@@ -100,8 +100,8 @@ impl Wait {
         let mut buffer = ArgsBuffer::default();
         let Asked { spec, args, ticket, keyspace, proto, .. } = self.on_behalf(number, &mut buffer);
         let length: &[u8] = match awaited_kind(spec) {
-            Kind::List => b"llen",
-            Kind::SortedSet => b"zcard",
+            Type::List => b"llen",
+            Type::SortedSet => b"zcard",
             _ => b"xlen",
         };
         let mut places = ArgsBuffer::default();

@@ -1,59 +1,11 @@
-//! The open part of an engine's configuration.
+//! The settings for clients that an engine acts on.
 
 use alloc::string::{String, ToString as _};
-
-use super::SyncedEnd;
-use crate::budget::Budget;
-use crate::config::Flaw;
-use crate::placement::KeyspaceSet;
-use crate::time::Span;
-
-/// The configuration that [`EngineConfig`](crate::config::EngineConfig) has no field for. With the
-/// default, an engine asks nothing further of its driver.
-#[derive(Clone, Debug, Default)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct ExtraConfig {
-    /// The shares of the recovery and the engine: see [`Budget::of_engine`]. By default, only the
-    /// limits of the configuration hold.
-    pub budget: Budget,
-    /// Whether a sync of the log, a sync of a snapshot and a report may be in flight at once. The
-    /// driver may finish them in any order, and a report then waits only for earlier writes of
-    /// segments. By default, there is one at a time.
-    pub syncs_overlap: bool,
-    /// The bytes of a channel and its message from which subscribers get them as one
-    /// [`SharedPart`](crate::SharedPart) of their replies. The driver must then report
-    /// [`Turn::shared_sent`](crate::Turn::shared_sent). `None`: each subscriber gets a copy.
-    pub shares_from: Option<usize>,
-    /// The settings that the engine begins with. `None`: it reads them from their texts in
-    /// [`Server::settings`](crate::config::Server::settings).
-    pub clients: Option<ClientSettings>,
-    /// While commits are quick, leaders shorten their leases down to this length. Writes then
-    /// wait less after a crash. `None`: each lease lasts for
-    /// [`Timing::lease`](crate::config::Timing::lease).
-    pub shortest_lease: Option<Span>,
-    /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that
-    /// ends before it is damaged. `None`: a lost end passes for a torn tail.
-    pub synced_end: Option<SyncedEnd>,
-    /// Whether the driver answers each [`DiskRead`](super::DiskRead). Leaders then feed lagging
-    /// followers from their files. By default, they use only their memory.
-    pub reads_files: bool,
-    /// Whether the recovery goes on with all readable data, as it does with
-    /// [`accept_loss`](crate::config::EngineConfig::accept_loss). This allows no unclean election.
-    pub salvages: bool,
-    /// The consensus keyspaces whose replicas here keep their names in order, for KEYRANGE. Nodes
-    /// may differ.
-    pub ordered_keyspaces: KeyspaceSet,
-    /// The active planted bug. Has no effect without the feature `planted`.
-    #[cfg_attr(feature = "serde", serde(skip))]
-    pub flaw: Flaw,
-}
 
 /// The settings of CONFIG that an engine acts on. It only shows the others, or passes them to its
 /// driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
 pub struct ClientSettings {
     /// `maxmemory-clients`: bytes for the clients of all engines. With 0, the budget decides.
     pub memory_bytes: u64,
@@ -88,7 +40,6 @@ pub struct ClientSettings {
 /// Whose keyspace notifications and subscribers a client in cluster mode sees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
 pub enum PubSubScope {
     /// Those of all nodes.
     #[default]
