@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Follows docs/deploy.md as it is written, through the life of a cluster: see tests/README.md, and
 # --help. It needs root, and installs missing tools. DRIFTLESS names a program to use instead of a
-# debug build, and DRIFTLESS_BEFORE that of 0.6.0, which is otherwise built from git.
+# debug build, and DRIFTLESS_BEFORE that of 0.7.0, which is otherwise built from git.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # The test machines have only the Python in /usr.
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 umask 022
-release_0_6=f3b94622
+last_release=04bf558f
 libraries=$PWD/target/tools/guide
 packages=(e2fsprogs gcc haproxy iproute2 nftables openssh-client openssh-server openssl procps python3-venv sudo systemd)
 
@@ -41,9 +41,9 @@ if [[ -z ${DRIFTLESS:-} ]]; then
     DRIFTLESS=${CARGO_TARGET_DIR:-target}/debug/driftless
 fi
 if [[ -z ${DRIFTLESS_BEFORE:-} && " $* " =~ \ (--all|upgrade)\  ]]; then
-    source=target/releases/$(git rev-parse --verify "$release_0_6^{commit}")
+    source=target/releases/$(git rev-parse --verify "$last_release^{commit}")
     mkdir -p "$source"
-    git archive "$release_0_6" | tar -x -C "$source"
+    git archive "$last_release" | tar -x -C "$source"
     (cd "$source" && cargo build --quiet --locked --release -p driftless --target-dir target)
     DRIFTLESS_BEFORE=$source/target/release/driftless
 fi
@@ -66,7 +66,7 @@ trap clean_up EXIT
 cp -R tests/guide docs/deploy.md "$work"
 # `apply` sends the program to each machine, so it should be small.
 strip -o "$work/driftless" "$DRIFTLESS"
-[[ -z ${DRIFTLESS_BEFORE:-} ]] || cp "$DRIFTLESS_BEFORE" "$work/driftless-0.6.0"
+[[ -z ${DRIFTLESS_BEFORE:-} ]] || cp "$DRIFTLESS_BEFORE" "$work/driftless-before"
 # With the authorities of this machine, each connection of redis-py would begin by reading them all.
 python=(env -i SSL_CERT_FILE=/dev/null "PATH=$PATH" "WORK=$work" "CGROUP=$cgroup" "LIBRARIES=$libraries"
     "$libraries/python/bin/python" -Bu)

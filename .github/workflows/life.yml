@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade builds 0.6.0 from the history.
+          # The upgrade builds the last release from the history.
           fetch-depth: 0
       - name: Install Rust
         run: rustup toolchain install 1.95 --profile minimal

@@ -30,14 +30,14 @@ class Applications:
         # How much of each output has been checked.
         self.checked: dict[str, int] = {}
 
-    def restart(self, variables: str = "") -> None:
-        """Gives the applications the present application.env, and then these variables."""
+    def restart(self) -> None:
+        """Gives the applications the present application.env."""
         if self.running:
             self.check()
             self.stop()
         self.operator.run("sudo install -D -m 644 cluster/ca.pem /etc/driftless/ca.pem")
         for name, program in (WRITERS | {"worker": WORKER}).items():
-            script = f"set -a; . cluster/application.env; {variables}\nexec {program}"
+            script = f"set -a; . cluster/application.env; exec {program}"
             self.running[name] = self.operator.start(script)
             self.checked[name] = 0
         self.check()

@@ -1,4 +1,4 @@
-"""The way of 0.6.0, with `init` and install.sh: it keeps working, and `apply` takes it over."""
+"""The way without `apply`, by `init` and install.sh: it works, and `apply` takes it over."""
 
 import secrets
 
@@ -16,7 +16,7 @@ SETTINGS = "/etc/driftless/driftless.env"
 
 def check_released_way(operator: Operator) -> None:
     begin_anew(HOSTS)
-    guide = Guide(HERE / "deploy-0.6.0.md")
+    guide = Guide(HERE / "without-apply.md")
     cluster = start(guide, operator)
     slip(cluster)
     add_and_renew(guide, cluster)
@@ -70,26 +70,19 @@ def move(cluster: Cluster) -> None:
 
 
 def upgrade(life: Life) -> None:
-    """The cluster has numbered files, settings edited by hand, and a password changed by hand."""
+    """A cluster of the last release has numbered files, and hand-edited settings and passwords."""
     begin_anew(HOSTS)
-    laptop.install_program(WORK / "driftless-0.6.0")
-    operator, old_guide = life.operator, Guide(HERE / "deploy-0.6.0.md")
+    laptop.install_program(WORK / "driftless-before")
+    operator, old_guide = life.operator, Guide(HERE / "without-apply.md")
     cluster = life.cluster = start(old_guide, operator)
     add_and_renew(old_guide, cluster)
     expect(home("cluster/init.2.toml").exists(), "the folder has no numbered files")
     for machine in cluster.machines():
-        # That guide leaves the secrets there.
+        # Those commands leave the secrets there.
         machine.run(f"rm -r {HOME}/{machine.name} {HOME}/driftless")
     edit_by_hand(cluster)
     operator.run("haproxy -D -f cluster/haproxy.2.cfg -p haproxy.pid")
-    # In 0.6.0, each application had to find the variables for its library.
-    url = '"$REDIS_URL?ssl_cert_reqs=required&ssl_ca_certs=/etc/driftless/ca.pem"'
-    variables = [
-        f"{it}={url}" for it in ["REDIS_PY_URL", "CELERY_BROKER_URL", "CELERY_RESULT_BACKEND"]
-    ]
-    cluster.applications.restart(
-        " ".join([*variables, "NODE_EXTRA_CA_CERTS=/etc/driftless/ca.pem"])
-    )
+    cluster.applications.restart()
 
     laptop.install_program(WORK / "driftless")
     apply, finish = life.guide.blocks("Upgrade", "sh", "sh")
@@ -116,7 +109,7 @@ def upgrade(life: Life) -> None:
 
 
 def edit_by_hand(cluster: Cluster) -> None:
-    """Changes the password as the manual of 0.6.0 says, but forgets init.toml."""
+    """Changes the password on the machines, but forgets init.toml."""
     old, new = cluster.valid["password"][0], secrets.token_hex(16)
     cluster.connect("db1").execute_command("ACL", "SETUSER", "default", f">{new}")
     cluster.valid["password"].append(new)
