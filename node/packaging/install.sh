@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs and starts the node of this folder, which `driftless init` has written. On a machine that
-# has the node, it installs the newest certificates, keeps the settings, and restarts nothing.
+# has the node, it installs the certificates, keeps the settings, and restarts nothing.
 # `driftless apply` does all this and more; this script is for those who copy folders themselves.
 #
 #   sudo sh install.sh [--nat] [PROGRAM]
@@ -49,16 +49,6 @@ addresses() {
 
 without_loopback() {
     grep -v -e '^127\.' -e '^::1$' || true
-}
-
-# The path of the newest version of a file: NAME.pem, NAME.2.pem, and so on. A folder that was copied
-# over an older one may still have numbered files, although its plain ones count by now.
-newest() {
-    ending=${2:-pem}
-    version=$(find "$folder/" -maxdepth 1 -name "$1.*.$ending" |
-        sed -n "s/.*\.\([0-9][0-9]*\)\.$ending\$/\1/p" | sort -n | tail -n 1)
-    [ ! -e "$folder/plain-names" ] || version=
-    printf '%s\n' "$folder/$1${version:+.$version}.$ending"
 }
 
 # Replaces a file in one step, because a running node may read it at any time.
@@ -124,9 +114,9 @@ done
 
 [ "$(id -u)" = 0 ] || fail "this needs root: run it with sudo"
 command -v systemctl >/dev/null || fail "this needs systemd"
-settings=$(newest driftless env)
+settings=$folder/driftless.env
 for file in "$folder/origin" "$settings" "$folder/driftless.service" \
-    "$folder/node.key" "$(newest node)" "$(newest ca)" ${program:+"$program"}; do
+    "$folder/node.key" "$folder/node.pem" "$folder/ca.pem" ${program:+"$program"}; do
     [ -s "$file" ] || fail "$file is missing or empty: copy it again"
 done
 [ -n "$program" ] || [ -x "$installed" ] || fail "$installed is missing: name a file to install there"
@@ -156,8 +146,8 @@ fi
 install -d -m 755 "$etc"
 cmp -s "$folder/node.key" "$etc/node.key" || needs_restart=key
 put 600 "$folder/node.key" "$etc/node.key"
-put 644 "$(newest ca)" "$etc/ca.pem"
-put 644 "$(newest node)" "$etc/node.pem"
+put 644 "$folder/ca.pem" "$etc/ca.pem"
+put 644 "$folder/node.pem" "$etc/node.pem"
 [ -z "$is_new" ] || install_service
 
 if ! systemctl is-active --quiet driftless; then

@@ -10,13 +10,14 @@ mod needs;
 mod queue;
 
 use std::collections::HashMap;
-use std::fmt::{self, Write as _};
+use std::fmt;
 #[cfg(not(madsim))]
 use std::sync::mpsc::{Receiver, SendError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use argon2::password_hash::{PasswordHash, PasswordHasher as _, PasswordVerifier as _, SaltString};
 use argon2::{Argon2, Params};
+use data_encoding::HEXLOWER;
 use driftless_core::{Given, Secret, SecretOutcome, SecretWork};
 use ring::{digest, hmac};
 
@@ -207,22 +208,16 @@ impl Checker {
 /// The input of the hash function.
 fn hash_input(secret: &Secret) -> String {
     match &secret.given {
-        Given::Password(password) => hex(digest::digest(&digest::SHA256, password).as_ref()),
+        Given::Password(password) => {
+            HEXLOWER.encode(digest::digest(&digest::SHA256, password).as_ref())
+        }
         Given::Sha256(hash) => hash.clone(),
     }
 }
 
 /// The same for a password in the settings.
 pub(crate) fn digest_of(password: &str) -> String {
-    hex(digest::digest(&digest::SHA256, password.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        write!(text, "{byte:02x}").expect("writing to checker does not fail");
-    }
-    text
+    HEXLOWER.encode(digest::digest(&digest::SHA256, password.as_bytes()).as_ref())
 }
 
 /// A new hash with a random salt.

@@ -70,7 +70,7 @@ pub(super) fn run(apply: &Apply) -> Result<(), Failure> {
     if !apply.recover.is_empty() {
         return recover::run(&apply.dir, &apply.recover);
     }
-    let mut folder = Folder::open(&apply.dir)?.with_plain_names();
+    let mut folder = Folder::open(&apply.dir)?.applied();
     let plan = Plan::read_edited(&folder)?;
     if apply.render {
         return render_only(apply, &mut folder, plan);
@@ -115,7 +115,7 @@ fn converge(
     let steps = decide::steps(&plan, &situation, &facts, &wanted, &mut remarks)?;
     if steps.is_empty() {
         show::remarks(&remarks);
-        say!("Nothing to do: the machines match {}.", folder.path(plan::FILE)?.display());
+        say!("Nothing to do: the machines match {}.", folder.path(plan::FILE).display());
         show::unfinished_upgrade(&facts);
         return Ok(Outcome::Finished);
     }
@@ -139,10 +139,10 @@ fn converge(
     if steps.last() == Some(&Step::LookAgain) {
         return Ok(Outcome::Mended);
     }
-    say!("Done: the machines match {}.", folder.path(plan::FILE)?.display());
+    say!("Done: the machines match {}.", folder.path(plan::FILE).display());
     show::unfinished_upgrade(&facts);
     if steps.contains(&Step::SetUp) {
-        advice::after_founding(&folder.path(clients::CONNECTION)?);
+        advice::after_founding(&folder.path(clients::CONNECTION));
     }
     Ok(Outcome::Finished)
 }

@@ -1,25 +1,24 @@
 //! Reads the arguments and variables of the process, in the same way for all commands.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::{env, process};
 
 use clap::builder::ValueParser;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, Parser};
-use driftless::settings::{self, Value as _};
+use driftless::settings::{self, Value};
 
 use super::redis_server::is_directive;
 use super::title;
 
 const PREFIX: &str = "DRIFTLESS_";
 /// The variable of the prompt, which has no flag.
-const HISTORY: &str = "DRIFTLESS_HISTORY";
+pub(super) const HISTORY: &str = "DRIFTLESS_HISTORY";
 /// Variables of the project's tests begin with this.
 const OF_TESTS: &str = "DRIFTLESS_TEST_";
+/// A file of Windows may put this before the name of its first variable.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 /// Subcommands that people try for a backup.
 const BACKUP_WORDS: [&str; 6] = ["backup", "backups", "bgsave", "dump", "save", "snapshot"];
@@ -29,9 +28,6 @@ const BACKUP_TIPS: &str =
 
 /// Parses the command line, or ends the process with an error.
 pub(super) fn parse<T: Parser>() -> T {
-    if env::vars_os().any(|(name, value)| has_marks(&name, &value)) {
-        start_without_marks(T::command());
-    }
     let mut command = prepare(T::command());
     let words = with_host_name(with_subcommand(title::arguments()));
     let matches = command.try_get_matches_from_mut(&words);
@@ -96,7 +92,13 @@ fn repeats_url(error: &clap::Error) -> bool {
 /// neither does.
 pub(super) fn variable_in_use(variable: &str) -> Option<String> {
     let is_set = |name: &String| env::var_os(name).is_some_and(|value| !is_link(name, &value));
-    [prefixed(variable), variable.to_owned()].into_iter().find(is_set)
+    let spellings = |name: String| [format!("{BYTE_ORDER_MARK}{name}"), name];
+    [prefixed(variable), variable.to_owned()].into_iter().flat_map(spellings).find(is_set)
+}
+
+/// The value of a variable that no flag stands for. `None` if it is missing or wrong.
+pub(super) fn variable<T: Value>(variable: &str) -> Option<T> {
+    T::read(&env::var(variable_in_use(variable)?).ok()?).ok()
 }
 
 /// A warning for each variable that has the prefix, and that no command reads.
@@ -119,58 +121,8 @@ pub(super) fn unknown_variables<T: Parser>() -> Vec<String> {
     env::vars_os().filter_map(warning).collect()
 }
 
-/// Whether a variable comes from a file of Windows: its line has ended with CRLF, or the file has
-/// begun with a byte order mark.
-fn has_marks(name: &OsStr, value: &OsStr) -> bool {
-    value.as_bytes().ends_with(b"\r") || name.as_bytes().starts_with(BYTE_ORDER_MARK.as_bytes())
-}
-
-/// Replaces this process by one whose own variables lack these marks, if any has them. So all
-/// readers of a variable agree, and so do the nodes that this process starts.
-fn start_without_marks(mut command: Command) {
-    let known = variables(&command);
-    let mut clean = Vec::new();
-    for (given, value) in env::vars_os().filter(|(name, value)| has_marks(name, value)) {
-        let Some(name) = given.to_str().map(|it| it.trim_start_matches(BYTE_ORDER_MARK)) else {
-            continue;
-        };
-        let is_own = name.starts_with(PREFIX) || known.iter().any(|it| it == name);
-        let trimmed = without_return(name, &value).to_owned();
-        if is_own && (given != name || trimmed != value) {
-            clean.push((given.clone(), name.to_owned(), trimmed));
-        }
-    }
-    if clean.is_empty() {
-        return;
-    }
-    let failure = env::current_exe().map(|program| {
-        let mut again = process::Command::new(program);
-        let mut words = env::args_os();
-        again.arg0(words.next().unwrap_or_default()).args(words);
-        for (given, name, value) in &clean {
-            again.env_remove(given).env(name, value);
-        }
-        again.exec()
-    });
-    let name = &clean[0].1;
-    let error = failure.unwrap_or_else(|error| error);
-    let text = format!("cannot drop the CR of {name} ({error}): give its file LF line ends");
-    command.error(ErrorKind::Io, text).exit()
-}
-
-/// A value without the CR at its end. Earlier releases have made directories with it, so a path
-/// that exists as it is written stays.
-fn without_return<'a>(name: &str, value: &'a OsStr) -> &'a OsStr {
-    let path = || value.to_str().map_or_else(|| Ok(value.into()), PathBuf::read);
-    if name.ends_with("_DIR") && path().is_ok_and(|path| path.try_exists().unwrap_or(true)) {
-        return value;
-    }
-    let bytes = value.as_bytes();
-    let end = bytes.iter().rposition(|byte| *byte != b'\r').map_or(0, |last| last + 1);
-    OsStr::from_bytes(&bytes[..end])
-}
-
-/// Gives `~` to all paths of a command, and the prefix to all its variables.
+/// Lets a command read all its paths and variables as settings are read, and gives the prefix to
+/// its variables.
 fn prepare(command: Command) -> Command {
     let with_home = |argument: Arg| {
         let is_path = argument.get_value_parser().type_id() == ValueParser::path_buf().type_id();
@@ -180,7 +132,7 @@ fn prepare(command: Command) -> Command {
         let Some(usual) = argument.get_env().and_then(OsStr::to_str) else { return argument };
         match variable_in_use(usual) {
             // The parser keeps its names for good.
-            Some(variable) => argument.env(&*variable.leak()),
+            Some(variable) => as_setting(argument).env(&*variable.leak()),
             None if env::var_os(usual).is_some() => argument.env(None),
             None => argument,
         }
@@ -192,13 +144,22 @@ fn prepare(command: Command) -> Command {
         .mut_subcommands(prepare)
 }
 
+/// Reads text and switches as the table of settings does.
+fn as_setting(argument: Arg) -> Arg {
+    match argument.get_value_parser().type_id() {
+        id if id == ValueParser::string().type_id() => argument.value_parser(String::parser()),
+        id if id == ValueParser::bool().type_id() => argument.value_parser(bool::parser()),
+        _ => argument,
+    }
+}
+
 /// Gives a host name in the variable of `advertise` to `advertise-name`.
 fn with_host_variable(argument: Arg) -> Arg {
-    let variable = settings::find("advertise").variable;
-    let is_name = || env::var(variable).is_ok_and(|value| settings::is_host_name(&value));
+    let has_name = |name: &String| env::var(name).is_ok_and(|it| settings::is_host_name(&it));
+    let variable = || variable_in_use(settings::find("advertise").variable).filter(has_name);
     match argument.get_long() {
-        Some("advertise") if is_name() => argument.env(None),
-        Some("advertise-name") if is_name() => argument.env(variable),
+        Some("advertise") if variable().is_some() => argument.env(None),
+        Some("advertise-name") if let Some(name) = variable() => argument.env(&*name.leak()),
         _ => argument,
     }
 }

@@ -1,6 +1,6 @@
 //! `driftless config`: settings without a node.
 
-pub(super) mod redis;
+mod redis;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::ops::RangeInclusive;

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::arguments::variable_in_use;
+use super::arguments::variable;
 use super::local::{LocalCluster, LocalNode};
 use super::older;
 
@@ -18,7 +18,7 @@ pub(super) fn with_other_nodes(error: io::Error, host: &str, port: u16) -> io::E
     if !is_local || error.kind() != io::ErrorKind::ConnectionRefused {
         return error;
     }
-    let given = variable_in_use("DATA_DIR").and_then(std::env::var_os).map(PathBuf::from);
+    let given = variable::<PathBuf>("DATA_DIR");
     let dir = older::folder(given.as_deref().unwrap_or(Path::new(older::USUAL)));
     let Ok(Some(cluster)) = LocalCluster::read(&dir) else { return error };
     let hint = format!("the cluster in {} {}", dir.display(), advice(&cluster, port));

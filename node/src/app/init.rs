@@ -16,6 +16,7 @@ pub(super) mod secrets;
 
 use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
 use driftless::settings::PortLayout;
 use driftless_core::placement::SLOTS;
 
@@ -179,7 +180,7 @@ fn replace_authority(root: &Path) -> Result<(), Failure> {
     for node in plan.nodes() {
         authority::introduce(&mut folder, node)?;
     }
-    clients::write(&mut folder, &plan)?;
+    write_all(&mut folder, &plan)?;
     let written = folder.commit()?;
     advice::after_new_authority(root, &plan, &written);
     Ok(())
@@ -187,6 +188,8 @@ fn replace_authority(root: &Path) -> Result<(), Failure> {
 
 /// Writes all files that follow from the plan, apart from certificates.
 pub(super) fn write_all(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
+    // All files that name a numbered one are written here.
+    folder.drop_numbers();
     for node in plan.nodes() {
         machine::write(folder, plan, node)?;
     }
@@ -198,9 +201,5 @@ pub(super) fn write_all(folder: &mut Folder, plan: &Plan) -> Result<(), Failure>
 fn random_hex(bytes: usize) -> Result<String, Failure> {
     let mut random = vec![0; bytes];
     getrandom::fill(&mut random).map_err(|error| format!("cannot draw a secret: {error}"))?;
-    Ok(hex(&random))
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+    Ok(HEXLOWER.encode(&random))
 }

@@ -313,6 +313,9 @@ impl LocalCluster {
             NOT_INHERITED.map(|name| find(name).variable).into_iter().chain(LocalFiles::VARIABLES)
         {
             command.env_remove(name);
+            if let Some(spelling) = variable_in_use(name) {
+                command.env_remove(spelling);
+            }
         }
         Ok(command)
     }

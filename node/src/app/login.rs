@@ -2,6 +2,7 @@
 
 use std::io;
 
+use super::arguments;
 use super::resp::{Answer, Connection};
 
 /// A name and a password.
@@ -18,7 +19,8 @@ pub(crate) struct Login {
 impl Login {
     /// The password that the nodes of a local cluster inherit from this process.
     pub(crate) fn inherited() -> Self {
-        let password = std::env::var("DRIFTLESS_PASSWORD").ok().filter(|it| !it.is_empty());
+        let password =
+            arguments::variable("DRIFTLESS_PASSWORD").filter(|it: &String| !it.is_empty());
         Self { user: None, password }
     }
 

@@ -44,6 +44,7 @@ mod program_name;
 mod prompt;
 mod reader;
 mod redis_cli;
+mod redis_conf;
 mod redis_server;
 mod removed;
 mod replay;
@@ -106,7 +107,7 @@ enum Command {
         #[arg(long)]
         interactive: bool,
         /// Go on with the best copy that is left if most copies are damaged or lost
-        #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS", value_parser = clap::builder::BoolishValueParser::new())]
+        #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS")]
         accept_loss: bool,
     },
     /// Run one node with the command line, the redis.conf and the data files of Redis

@@ -1,7 +1,7 @@
 //! The prompt: an editor with history, completion and hints on a terminal, plain lines from a pipe.
 
 use std::borrow::Cow;
-use std::io::{self, BufRead as _, BufReader, IsTerminal as _, StdinLock};
+use std::io::{self, BufRead as _, BufReader, IsTerminal as _};
 use std::path::PathBuf;
 
 use driftless::unicode;
@@ -41,7 +41,7 @@ pub(crate) enum Prompt {
     /// A terminal.
     Terminal { text: String, editor: Box<Editor<Assistant, FileHistory>>, history: Option<PathBuf> },
     /// A pipe or a file.
-    Pipe(io::Split<BufReader<unicode::Reader<StdinLock<'static>>>>),
+    Pipe(io::Split<BufReader<Box<dyn io::Read>>>),
     /// A pipe or a file that could not be read to its end.
     Failed,
 }
@@ -66,7 +66,8 @@ impl Prompt {
             }
             return Self::Terminal { text: text.to_owned(), editor, history };
         }
-        Self::Pipe(BufReader::new(unicode::Reader::new(io::stdin().lock())).split(b'\n'))
+        let input: Box<dyn io::Read> = Box::new(unicode::reader(io::stdin().lock()));
+        Self::Pipe(BufReader::new(input).split(b'\n'))
     }
 
     /// Changes the text before the next lines.
@@ -131,7 +132,7 @@ fn editor(words: Vec<Word>, names: Names) -> rustyline::Result<Editor<Assistant,
 }
 
 fn history_file() -> Option<PathBuf> {
-    let named = std::env::var_os("DRIFTLESS_HISTORY").map(PathBuf::from);
+    let named = super::arguments::variable(super::arguments::HISTORY);
     named.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".driftless_history")))
 }
 

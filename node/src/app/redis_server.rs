@@ -14,7 +14,6 @@ mod identity;
 mod listeners;
 mod loader;
 mod process;
-mod reader;
 mod redis_files;
 mod schedule;
 mod scratch;
@@ -30,7 +29,7 @@ use driftless::node::standalone;
 use driftless::{log, offline};
 use driftless_core::command::connection::VERSION;
 
-use super::{Failure, allow_files, memory, signals};
+use super::{Failure, allow_files, memory, redis_conf, signals};
 use config::Config;
 use daemon::Parent;
 pub(super) use directives::is_directive;
@@ -81,7 +80,7 @@ pub(super) fn run(words: &[OsString]) -> ExitCode {
 fn start(words: &[OsString], parent: &mut Option<Parent>) -> Result<(), Failure> {
     let directives = match parent {
         Some(parent) => parent.directives()?,
-        None => reader::read(words)?,
+        None => redis_conf::read(words)?,
     };
     let config = Config::check(&directives)?;
     if parent.is_none() && daemon::is_wanted(&config) {

@@ -200,7 +200,7 @@ impl<'t> Reading<'t> {
         if rdb::begins(&head) {
             return rdb::read(self, &mut file);
         }
-        let (head, mut file) = peek(unicode::Reader::new(file))?;
+        let (head, mut file) = peek(unicode::reader(file))?;
         if head.len() >= HEADER.len() && resembles(&head, HEADER) && !head.starts_with(HEADER) {
             return Err(invalid(
                 "line 1: the header of the backup is damaged, or of a later release",

@@ -30,7 +30,7 @@ use super::spare;
 use super::synced::{HadLog, prepare_folders};
 use super::{Directory, Disk, Disks, Found, Keeping, engine_folder, with_advice};
 use crate::error::NodeError;
-use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
+use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir, without_return};
 
 /// Version of the directory's layout, at level 0 of the protocol. Each level adds one, so that a
 /// release refuses a directory with rings and entries that it cannot read.
@@ -124,9 +124,12 @@ pub(super) fn instance_in(text: &str) -> Option<u64> {
 pub fn recall(flags: &Flags) -> Result<Option<(Flags, Membership)>, NodeError> {
     let mut flags = flags.without_ring_settings();
     let path = flags.data_dir();
-    let Some(kept) = Identity::read(&path)? else { return Ok(None) };
+    let Some(kept) = Identity::read(&path)? else {
+        refuse_beside_return(&path)?;
+        return Ok(None);
+    };
     // Earlier releases have stored the CR of a variable as a part of the name.
-    flags.cluster.take_if(|given| kept.shared.cluster.strip_suffix('\r') == Some(given));
+    flags.cluster.take_if(|given| without_return(&kept.shared.cluster) == given.as_str());
     for (name, kept) in kept.listed() {
         if let Some(given) = flags.given(name).filter(|given| *given != kept) {
             return Err(NodeError::Kept { name, path, kept, given });
@@ -143,6 +146,21 @@ pub fn recall(flags: &Flags) -> Result<Option<(Flags, Membership)>, NodeError> {
     let peers = (kept.node > total).then(Vec::new);
     let flags = flags.or(Flags { node_num: Some(kept.node), peers, ..kept.shared.into() });
     Ok(Some((flags, kept.membership)))
+}
+
+/// Earlier releases have made a directory with the CR of a variable in its name. A new node beside
+/// that one would hide its keys.
+fn refuse_beside_return(path: &Path) -> Result<(), NodeError> {
+    let mut beside = path.to_owned();
+    beside.as_mut_os_string().push("\r");
+    if !matches!(Identity::read(&beside), Ok(Some(_))) {
+        return Ok(());
+    }
+    let problem = format!(
+        "{0} holds no node, but \"{0}\\r\" does, whose name ends with a CR: rename that directory",
+        path.display()
+    );
+    Err(NodeError::setting("data-dir", problem))
 }
 
 /// For a node with peers and without a number: a default directory that such a node has left.

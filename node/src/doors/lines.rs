@@ -20,8 +20,8 @@ use super::context::{Connection, Context};
 use super::hang_up::{Draining, HangUp};
 use crate::local_client::{CommandError, Session};
 use crate::memory::{Meter, Metered};
+use crate::net;
 use crate::settings::Followers;
-use crate::{net, unicode};
 pub(super) use lobby::serve_guest;
 
 /// Longest line.
@@ -85,9 +85,8 @@ async fn answer_lines(mut client: Client, stream: &mut Draining, meter: &Arc<Met
     while client.has_line(&mut stream).await {
         let mut line = Vec::new();
         let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut stream, &mut line)).await {
-            Ok(Ok(true)) => match unicode::strip_mark(&line).map(<[u8]>::trim_ascii) {
-                None => Ok(words::error("a line must be UTF-8, not UTF-16").into()),
-                Some([] | [b'#', ..]) => {
+            Ok(Ok(true)) => match framing::content(&line) {
+                None => {
                     meter.release_requests();
                     continue;
                 }

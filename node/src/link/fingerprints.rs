@@ -13,8 +13,6 @@ use super::Guard;
 use super::secret::{Key, Purpose};
 use crate::settings::Settings;
 
-const TOKEN: &str = "metrics-token";
-
 /// The fingerprint of each secret setting by its name, or `None` if it is not set.
 pub(crate) type Fingerprints = BTreeMap<String, Option<String>>;
 
@@ -26,16 +24,13 @@ pub(super) fn of(settings: &Settings, guard: &Guard) -> Fingerprints {
     let own_secret = own.cluster_secret.as_deref().or(own.password.as_deref());
     let salt = settings.hash_secret().to_le_bytes();
     let fingerprint = |name: &str, secret: &str| {
-        // A password and a cluster secret count with and without a CR at their end.
-        let shorter = secret.strip_suffix('\r').filter(|rest| !rest.is_empty() && name != TOKEN);
-        let secret = shorter.unwrap_or(secret);
         let key = if Some(secret) == own_secret { own_key.clone() } else { Key::of(secret) };
         BASE64_STANDARD.encode(key.sign(Purpose::Fingerprint, &[&salt, name.as_bytes()].concat()))
     };
     let mut secrets = vec![("password", &own.password), ("cluster-secret", &own.cluster_secret)];
     // Otherwise the password signs requests, and clients know that.
     if own.cluster_secret.is_some() {
-        secrets.push((TOKEN, &own.metrics_token));
+        secrets.push(("metrics-token", &own.metrics_token));
     }
     secrets
         .into_iter()

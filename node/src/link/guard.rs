@@ -405,19 +405,6 @@ mod tests {
         assert_eq!(handshake(&stranger, &lenient, 2), [Some(Trust::Unproven); 2]);
     }
 
-    #[test]
-    fn a_secret_counts_with_and_without_a_carriage_return() {
-        let plain = guard("secret", None, true);
-        for other in [guard("secret\r", None, true), guard("new", Some("secret\r"), true)] {
-            for (from, to) in [(&plain, &other), (&other, &plain)] {
-                assert_eq!(handshake(from, to, 2), [Some(Trust::Demanding); 2]);
-                let signed = from.sign_datagram(hello().address, b"gossip");
-                assert_eq!(to.check_datagram(AT, &signed), Some(&b"gossip"[..]));
-            }
-        }
-        assert_eq!(handshake(&plain, &guard("secret\n", None, true), 2), [None, None]);
-    }
-
     #[tokio::test]
     async fn a_dropped_connection_is_no_wrong_secret() {
         let dialer = guard("secret", None, false);

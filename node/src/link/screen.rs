@@ -176,7 +176,7 @@ impl Screen {
             return Verdict::Refuse;
         }
         let mut users = lock(&self.users);
-        let has_own = matches!(caller.proof, Some(Proof::Setting(Choice::Own | Choice::OwnTwin)))
+        let has_own = matches!(caller.proof, Some(Proof::Setting(Choice::Own)))
             || (caller.proof.is_none() && caller.hello.admission.proof == self.own_proof);
         let (needs_password, has_password) = match users.needs {
             Needs::Nothing => (false, false),

@@ -2,11 +2,6 @@
 //!
 //! The secret may be a password that a person has chosen. So Argon2id turns it into the key, and
 //! each guess costs as much as one against the stored hash of a user.
-//!
-//! A secret from a file with CRLF reaches some nodes with its CR, and others without. Both count.
-
-use std::fmt;
-use std::sync::OnceLock;
 
 use argon2::Argon2;
 use ring::aead::{self, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -44,72 +39,33 @@ pub(super) enum Purpose {
 pub(super) enum Choice {
     Own,
     Accepted,
-    /// The same two with a CR at their end, or without the one that they have.
-    OwnTwin,
-    AcceptedTwin,
 }
 
 /// The secret of a node, and the one that other nodes may have during a change.
 #[derive(Debug)]
 pub(super) struct Secrets {
-    own: Secret,
-    other: Option<Secret>,
-}
-
-struct Secret {
-    key: Key,
-    twin: String,
-    /// It is derived only when a proof does not fit the other keys.
-    twin_key: OnceLock<Key>,
+    own: Key,
+    other: Option<Key>,
 }
 
 impl Secrets {
     /// The secrets in the settings, if there is one. Each takes tens of milliseconds.
     pub(super) fn of(own: &Own) -> Option<Self> {
         let secret = own.cluster_secret.as_ref().or(own.password.as_ref())?;
-        Some(Self {
-            own: Secret::of(secret),
-            other: own.accepted_secret.as_deref().map(Secret::of),
-        })
+        Some(Self { own: Key::of(secret), other: own.accepted_secret.as_deref().map(Key::of) })
     }
 
     /// The key of one of the secrets.
     pub(super) fn key(&self, choice: Choice) -> &Key {
-        let other = self.other.as_ref().unwrap_or(&self.own);
         match choice {
-            Choice::Own => &self.own.key,
-            Choice::Accepted => &other.key,
-            Choice::OwnTwin => self.own.twin_key(),
-            Choice::AcceptedTwin => other.twin_key(),
+            Choice::Own => &self.own,
+            Choice::Accepted => self.other.as_ref().unwrap_or(&self.own),
         }
     }
 
     /// The secrets that this node has, its own first.
     pub(super) fn choices(&self) -> &'static [Choice] {
-        if self.other.is_some() {
-            &[Choice::Own, Choice::Accepted, Choice::OwnTwin, Choice::AcceptedTwin]
-        } else {
-            &[Choice::Own, Choice::OwnTwin]
-        }
-    }
-}
-
-impl Secret {
-    fn of(text: &str) -> Self {
-        // The twin of a lone CR would be a secret that anybody knows.
-        let shorter = text.strip_suffix('\r').filter(|rest| !rest.is_empty());
-        let twin = shorter.map_or_else(|| format!("{text}\r"), str::to_owned);
-        Self { key: Key::of(text), twin, twin_key: OnceLock::new() }
-    }
-
-    fn twin_key(&self) -> &Key {
-        self.twin_key.get_or_init(|| Key::of(&self.twin))
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret")
+        if self.other.is_some() { &[Choice::Own, Choice::Accepted] } else { &[Choice::Own] }
     }
 }
 

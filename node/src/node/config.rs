@@ -74,7 +74,7 @@ fn clients(settings: &Settings, extras: &Extras) -> ClientSettings {
 
 /// The facts about this process that clients can ask for.
 pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server {
-    let run_id = seed.0[..20].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+    let run_id = data_encoding::HEXLOWER.encode(&seed.0[..20]);
     let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
     let mut shown = settings.in_redis_words();
     // Without I/O threads, the engines count as such.

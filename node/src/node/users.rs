@@ -16,7 +16,7 @@ use crate::answer::Answer;
 use crate::disk::{Disks, Identity, format_of};
 use crate::error::NodeError;
 use crate::local_client::{CommandError, LocalClients};
-use crate::passwords::{self, Needs};
+use crate::passwords::{self, Needs, digest_of};
 
 /// Pause before the users are asked for again, while no leader answers.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
@@ -154,8 +154,8 @@ fn overrides(users: &Listed, password: &str) -> bool {
         None | Some(Passwords::OfSettings) => false,
         Some(Passwords::NotNeeded) => true,
         Some(Passwords::Hashes(hashes)) => {
-            let forms = [passwords::digest_of(password), digest_of(password)];
-            !forms.iter().any(|form| hashes.iter().any(|hash| passwords::matches(form, hash)))
+            let digest = digest_of(password);
+            !hashes.iter().any(|hash| passwords::matches(&digest, hash))
         }
     }
 }
@@ -165,11 +165,6 @@ fn user_in(line: &Answer) -> Option<(Vec<u8>, User)> {
     let Answer::Bulk(line) = line else { return None };
     let mut parts = line.splitn(3, |byte| *byte == b' ').skip(1);
     Some((parts.next()?.to_vec(), User::parse(parts.next()?).ok()?))
-}
-
-/// The setting is the same with and without the CR of a file from Windows.
-fn digest_of(password: &str) -> String {
-    passwords::digest_of(password.strip_suffix('\r').unwrap_or(password))
 }
 
 fn hash_of(password: &str) -> Option<String> {

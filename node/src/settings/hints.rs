@@ -27,7 +27,7 @@ pub fn nearest(wrong: &str) -> Option<&'static str> {
     let names = of_rows.filter_map(|(known, name)| Some((known?, name))).chain(OF_REDIS);
     let edits = |known: &str| match known.strip_prefix(&wrong) {
         Some("-ms" | "-s") => 1,
-        _ => distance(&wrong, known),
+        _ => strsim::levenshtein(&wrong, known),
     };
     let (edits, name) = names.map(|(known, name)| (edits(known), name)).min()?;
     (edits <= wrong.len().div_ceil(4)).then_some(name)
@@ -59,18 +59,4 @@ pub(super) fn other_format(line: &str) -> Option<String> {
         "this looks like {kind}, but settings are TOML, such as `port = 6379`: see `driftless \
          config {command}`"
     ))
-}
-
-/// Number of letters to add, remove or change to turn one word into the other (Levenshtein).
-fn distance(one: &str, other: &str) -> usize {
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (at, letter) in one.bytes().enumerate() {
-        let mut before = std::mem::replace(&mut row[0], at + 1);
-        for (column, wanted) in other.bytes().enumerate() {
-            let changed = before + usize::from(letter != wanted);
-            before = row[column + 1];
-            row[column + 1] = changed.min(before + 1).min(row[column] + 1);
-        }
-    }
-    row[other.len()]
 }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSo
 
 use rustls::pki_types::DnsName;
 
-use super::{Extras, Flags, Settings};
+use super::{Extras, Flags, Settings, without_return};
 use crate::error::NodeError;
 
 /// The longest name, in bytes. Gossip carries it.
@@ -17,7 +17,7 @@ const ELSEWHERE: [IpAddr; 2] = [
 
 /// Whether a value of `advertise` is meant for `advertise-name`.
 pub fn is_host_name(text: &str) -> bool {
-    DnsName::try_from(text).is_ok()
+    DnsName::try_from(without_return(text)).is_ok()
 }
 
 pub(super) fn check(name: &str) -> Result<(), NodeError> {

@@ -37,6 +37,7 @@ pub use table::{
 };
 pub use tls::{TlsFiles, TlsSettings};
 pub use units::parse_duration;
+pub(crate) use value::without_return;
 pub use value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 
 use crate::error::NodeError;

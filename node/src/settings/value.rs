@@ -190,12 +190,17 @@ impl Value for Bytes {
 
 impl Value for String {
     fn read(text: &str) -> Result<Self, String> {
-        Ok(text.to_owned())
+        Ok(without_return(text).to_owned())
     }
 
     fn show(&self) -> String {
         self.clone()
     }
+}
+
+/// A value without the CR that a file with CRLF line ends leaves in it.
+pub(crate) fn without_return(text: &str) -> &str {
+    text.trim_end_matches('\r')
 }
 
 impl Value for IpAddr {
@@ -210,7 +215,7 @@ impl Value for IpAddr {
 
 impl Value for PathBuf {
     fn read(text: &str) -> Result<Self, String> {
-        if text.is_empty() { Err("a path is not empty".to_owned()) } else { at_home(text.into()) }
+        meant_path(text.into())
     }
 
     fn show(&self) -> String {
@@ -219,11 +224,22 @@ impl Value for PathBuf {
 
     fn parser() -> ValueParser {
         // Paths need not be UTF-8.
-        PathBufValueParser::new().try_map(at_home).into()
+        PathBufValueParser::new().try_map(meant_path).into()
     }
 
     fn parser_of(_: &'static Row) -> ValueParser {
         Self::parser()
+    }
+}
+
+/// The path that a setting stands for. Earlier releases have made directories with a CR at the end
+/// of their names, so a path that exists as it is written stays.
+fn meant_path(written: PathBuf) -> Result<PathBuf, String> {
+    let path = at_home(written)?;
+    match path.to_str().map(without_return) {
+        Some("") => Err("a path is not empty".to_owned()),
+        Some(trimmed) if !path.try_exists().unwrap_or(true) => Ok(trimmed.into()),
+        _ => Ok(path),
     }
 }
 

@@ -31,7 +31,7 @@ impl Pem {
     pub(super) fn read(&self) -> io::Result<Vec<u8>> {
         match &self.text {
             Some(text) => Ok(text.clone().into_bytes()),
-            None => Ok(unicode::decode(&std::fs::read(&self.path)?)?.into_owned()),
+            None => unicode::read_bytes(std::fs::File::open(&self.path)?),
         }
     }
 }

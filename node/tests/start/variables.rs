@@ -231,6 +231,9 @@ fn variables_lose_their_cr_but_a_directory_that_has_it_stays_in_use() {
         ("DRIFTLESS_CLUSTER", "shop\r".to_owned()),
         ("DRIFTLESS_PASSWORD", "secret\r".to_owned()),
         ("DRIFTLESS_REJOIN", "true\r".to_owned()),
+        ("DRIFTLESS_ACCEPT_LOSS", "no\r".to_owned()),
+        ("DRIFTLESS_RETENTION_S", "2h\r".to_owned()),
+        ("DRIFTLESS_ADVERTISE", "localhost\r".to_owned()),
         ("DRIFTLESS_PORT", format!("{port}\r")),
         ("GOSSIP_PORT", format!("{}\r", free_port())),
         ("GRPC_PORT", "0\r".to_owned()),
@@ -238,7 +241,8 @@ fn variables_lose_their_cr_but_a_directory_that_has_it_stays_in_use() {
     ];
     let cli = |words: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_driftless"));
-        command.env_clear().args(["cli", "-p", &port.to_string(), "-a", "secret"]).args(words);
+        command.env_clear().env("DRIFTLESS_URL", format!("redis://:secret@127.0.0.1:{port}\r"));
+        command.arg("cli").args(words);
         String::from_utf8(command.output().unwrap().stdout).unwrap().trim().to_owned()
     };
     let node = start(&variables);
@@ -247,13 +251,15 @@ fn variables_lose_their_cr_but_a_directory_that_has_it_stays_in_use() {
     drop(node);
 
     // The directory of a release that has kept each CR.
-    let mut older = Command::new(env!("CARGO_BIN_EXE_driftless"));
-    older.env_clear().envs(variables.clone()).args(["serve", "--cluster=shop\r", "--data-dir"]);
-    older.arg(&with_return).args(["--lines-port=0", "--cluster-port=0", "--log-level=off"]);
-    let mut older = Running(older.stdout(Stdio::piped()).spawn().unwrap());
-    BufReader::new(older.0.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
-    assert_eq!(cli(&["set", "key", "old"]), "OK");
-    drop(older);
+    std::fs::rename(&plain, &with_return).unwrap();
+    let identity = with_return.join("node.toml");
+    let stored = std::fs::read_to_string(&identity).unwrap();
+    assert!(stored.contains("\"shop\""), "{stored}");
+    std::fs::write(identity, stored.replace("\"shop\"", "\"shop\\r\"")).unwrap();
+    let mut beside = Command::new(env!("CARGO_BIN_EXE_driftless"));
+    let refusal = beside.env_clear().args(["serve", "--check", "--data-dir"]).arg(&plain).output();
+    let refusal = String::from_utf8(refusal.unwrap().stderr).unwrap();
+    assert!(refusal.contains("whose name ends with a CR"), "{refusal}");
     let _node = start(&variables);
-    assert_eq!(cli(&["get", "key"]), "old");
+    assert_eq!(cli(&["get", "key"]), "new");
 }

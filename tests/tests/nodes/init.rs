@@ -79,19 +79,17 @@ impl Operator {
         fs::write(self.path(name), text.replacen(from, to, 1)).unwrap();
     }
 
-    /// The newest settings in the folder of a machine.
+    /// The settings in the folder of a machine.
     fn variables(&self, host: &str) -> Pairs {
-        let mut numbered = (2..10).rev().map(|version| format!("{host}/driftless.{version}.env"));
-        let newest = numbered.find(|name| self.path(name).exists());
-        pairs(&self.read(&newest.unwrap_or_else(|| format!("{host}/driftless.env"))), "=")
+        pairs(&self.read(&format!("{host}/driftless.env")), "=")
     }
 
-    /// A node that is not installed, with these versions of its certificate and its authorities.
-    fn serve(&self, host: &str, certificate: &str, authorities: &str) -> Command {
+    /// A node that is not installed.
+    fn serve(&self, host: &str) -> Command {
         let files = format!("cluster/{host}");
         let mut serve = self.command(&format!(
-            "serve --data-dir data/{host} --tls-key {files}/node.key --tls-cert \
-             {files}/{certificate} --tls-ca {files}/{authorities}"
+            "serve --data-dir data/{host} --tls-key {files}/node.key --tls-cert {files}/node.pem \
+             --tls-ca {files}/ca.pem"
         ));
         serve.envs(self.variables(host));
         serve
@@ -99,7 +97,7 @@ impl Operator {
 
     /// The settings that a node makes of the variables in its folder.
     fn settings(&self, host: &str) -> Pairs {
-        let checked = outcome(self.serve(host, "node.pem", "ca.pem").arg("--check"));
+        let checked = outcome(self.serve(host).arg("--check"));
         pairs(&checked.unwrap_or_else(|error| panic!("{host}: {error}")), " = ")
     }
 }
@@ -285,7 +283,7 @@ fn wrong_arguments_write_nothing() {
 }
 
 #[test]
-fn no_step_overwrites_a_file() {
+fn no_step_loses_a_file() {
     let operator = Operator::new("steps");
     operator.run("init db1 db2 db3 --zones a,b,c");
     operator.refuses("init db1 db2 db3", "has a cluster already");
@@ -295,21 +293,22 @@ fn no_step_overwrites_a_file() {
     operator.refuses("init --add db9 --zones a", "db9 exists already");
     fs::write(operator.path("db1/driftless.env"), "# edited\n").unwrap();
     for (line, said, new) in [
-        ("init --add db4 --zones a", "3 of the 4 nodes", "db4/node.pem haproxy.2.cfg init.2.toml"),
-        ("init --add db5 --zones b", "ring set factor 5", "connection.3.toml prometheus.3.yaml"),
-        ("init --renew", "730 days", "db1/node.2.pem db5/node.2.pem"),
-        ("init --renew --proxy lb", "application.2.env", "db1/node.3.pem haproxy.4.cfg"),
-        ("init --new-authority", "init --renew", "ca.2.key ca.2.pem db1/ca.2.pem"),
+        ("init --add db4 --zones a", "3 of the 4 nodes", "db4/node.pem haproxy.cfg init.toml"),
+        ("init --add db5 --zones b", "ring set factor 5", "connection.toml prometheus.yaml"),
+        ("init --renew", "730 days", "db1/node.pem db5/node.pem"),
+        ("init --renew --proxy lb", "application.env", "db1/node.pem haproxy.cfg"),
+        ("init --new-authority", "init --renew", "ca.key ca.pem db1/ca.pem"),
     ] {
         let before = operator.files();
         assert_has(&operator.run(line), said);
         let after = operator.files();
-        assert!(before.iter().all(|(name, text)| after[name] == *text), "{line}");
+        for (name, text) in &before {
+            assert!(after.values().any(|it| it == text), "{line} has lost {name}");
+        }
         for name in new.split(' ') {
-            assert!(after.contains_key(name) && !before.contains_key(name), "{line}: {name}");
+            assert_ne!(Some(&after[name]), before.get(name), "{line}: {name}");
         }
     }
-    assert_has(&operator.read("haproxy.5.cfg"), "ca-file ca.2.pem");
     assert_eq!(operator.variables("db5")["NODE_NUM"], "5");
 }
 
@@ -342,7 +341,7 @@ fn a_removed_host_leaves_all_later_files_but_keeps_its_number() {
     assert_has(&operator.run("init --remove db3"), "ring drain 3");
     assert!(!operator.run("init --renew").contains("db3"));
     operator.run("init --add db4");
-    for name in ["connection.3.toml", "haproxy.3.cfg", "prometheus.3.yaml", "db4/driftless.env"] {
+    for name in ["connection.toml", "haproxy.cfg", "prometheus.yaml", "db4/driftless.env"] {
         let text = operator.read(name);
         assert!(text.contains("db2:") && !text.contains("db3:"), "{name}: {text}");
     }

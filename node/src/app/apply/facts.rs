@@ -173,7 +173,7 @@ impl Facts {
             first_secrets.extend(secrets.map(str::to_owned));
         }
         Ok(Self {
-            is_marked: folder.has(founding::DONE)?,
+            is_marked: folder.has(founding::DONE),
             folders,
             first_secrets,
             trusted: authority::trusted(folder)?,

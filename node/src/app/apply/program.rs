@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 use super::facts::Build;
 use super::shell::Shell;
 use crate::app::Failure;
-use crate::app::init::hex;
 
 #[derive(Debug)]
 pub(super) struct Program {
@@ -21,7 +21,7 @@ impl Program {
     pub(super) fn read(named: Option<&Path>) -> Result<Self, Failure> {
         let path = named.map_or_else(std::env::current_exe, |it| Ok(it.to_owned()))?;
         let bytes = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        let digest = hex(digest(&SHA256, &bytes).as_ref());
+        let digest = HEXLOWER.encode(digest(&SHA256, &bytes).as_ref());
         Ok(Self { bytes, digest, is_named: named.is_some() })
     }
 

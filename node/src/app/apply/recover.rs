@@ -32,11 +32,11 @@ pub(super) fn run(root: &Path, hosts: &[String]) -> Result<(), Failure> {
     // A machine that was down in the last runs has an older file.
     let plan =
         newest_file(&machines).map_or_else(|| reconstruct(&machines), |it| Ok(Plan::parse(it)?))?;
-    let mut folder = Folder::create(root)?.with_plain_names();
+    let mut folder = Folder::create(root)?.applied();
     let trusted = machines.iter().find_map(|it| it.files.get(TRUSTED));
     folder.put(TRUSTED, trusted.ok_or("no machine has ca.pem")?.clone(), Access::Anybody)?;
     for node in plan.nodes() {
-        folder.replace(&file_of(node, ORIGIN), Origin::text(&plan, node))?;
+        folder.put(&file_of(node, ORIGIN), Origin::text(&plan, node), Access::Anybody)?;
         let is_own = |it: Origin| it.id == plan.id && it.number == node.number;
         let Some(machine) = machines.iter().find(|it| it.origin().is_some_and(is_own)) else {
             continue;

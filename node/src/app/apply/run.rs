@@ -217,10 +217,10 @@ impl<'a> Runner<'a> {
         let mut variables = parse_variables(&self.wanted.machines[0].files[SETTINGS]);
         variables.retain(|name, _| !name.starts_with("DRIFTLESS_") || name.contains("S3_"));
         let mut load = Command::new(std::env::current_exe()?);
-        load.arg("cli").arg("--url").arg(self.folder.path(clients::CONNECTION)?);
+        load.arg("cli").arg("--url").arg(self.folder.path(clients::CONNECTION));
         if let Some(node) = founding::node_that_demands_certificates(self.plan) {
-            load.arg("--cert").arg(self.folder.path(&file_of(node, NODE_CERTIFICATE))?);
-            load.arg("--key").arg(self.folder.path(&file_of(node, NODE_KEY))?);
+            load.arg("--cert").arg(self.folder.path(&file_of(node, NODE_CERTIFICATE)));
+            load.arg("--key").arg(self.folder.path(&file_of(node, NODE_KEY)));
         }
         load.arg(format!("--load={backup}"));
         load.arg(format!("--keep-passwords=default,{}", founding::APPLICATION_USER));

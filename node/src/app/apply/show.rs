@@ -50,13 +50,12 @@ pub(super) fn unfinished_upgrade(facts: &Facts) {
 /// Describes what the next commit does, with each line that an edited file would lose.
 pub(super) fn folder_changes(folder: &Folder) -> Result<Vec<String>, Failure> {
     let mut lines = Vec::new();
-    let numbered = folder.numbered()?;
-    if !numbered.is_empty() {
+    if folder.has_numbers() {
         lines.push(
             "the newest versions get the plain names, and all others move to archive/".into(),
         );
     }
-    let newest = folder.stored_path(plan::FILE)?;
+    let newest = folder.path(plan::FILE);
     let plain = folder.root().join(plan::FILE);
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
     if modified(&plain) > modified(&newest) {

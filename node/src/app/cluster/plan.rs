@@ -20,7 +20,7 @@ pub(super) fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, F
         Some(mut before) => {
             note_removals(&mut before, dir);
             // The nodes inherit the variable, and judge its value.
-            if std::env::var_os(find("rejoin").variable).is_some() {
+            if crate::app::arguments::variable_in_use(find("rejoin").variable).is_some() {
                 before.nodes.iter_mut().for_each(|node| node.removed = false);
             }
             agree(before, wanted, dir)?

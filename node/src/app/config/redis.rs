@@ -1,15 +1,12 @@
 //! `driftless config translate`: a `redis.conf` as a file of settings.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use driftless::backup::split;
+use driftless::NodeError;
 use driftless::settings::{Flags, Settings};
-use driftless::{NodeError, unicode};
-use glob::{MatchOptions, Pattern, glob_with};
 
-/// Files that include each other end at this depth.
-pub(in crate::app) const MOST_DEPTH: usize = 8;
+use crate::app::redis_conf::{self, Directive};
 
 /// Directives whose value a setting takes as it is.
 const SAME: [(&str, &str); 17] = [
@@ -51,7 +48,11 @@ const LEFT_OUT: [(&[&str], &str); 12] = [
 /// Reads a file and those that it includes.
 pub(super) fn translate(path: &Path) -> Result<Translation, String> {
     let mut file = Translation::default();
-    file.read(path, 0)?;
+    let (directives, unmatched) = redis_conf::read_copy(path)?;
+    for directive in directives {
+        file.add(directive)?;
+    }
+    file.left_out.extend(unmatched.iter().map(|it| format!("include {it}: no file matches")));
     file.listeners();
     file.tls_between_nodes();
     if let Some(dir) = file.take("dir") {
@@ -102,39 +103,17 @@ impl Translation {
         Settings::check(&Flags::from_toml(Path::new(""), &self.to_toml())?).map(drop)
     }
 
-    fn read(&mut self, path: &Path, depth: usize) -> Result<(), String> {
-        let text = unicode::read_file(path).map_err(|it| format!("{}: {it}", path.display()))?;
-        for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
-            let wrong = |problem: &str| format!("{}, line {number}: {problem}", path.display());
-            if line.trim().is_empty() || line.trim().starts_with('#') {
-                continue;
-            }
-            let words = split(line.as_bytes()).ok_or_else(|| wrong("unbalanced quotes"))?;
-            let words = words.into_iter().map(String::from_utf8).collect::<Result<Vec<_>, _>>();
-            let mut words = words.map_err(|_| wrong("a value is not UTF-8"))?;
-            let name = words.remove(0).to_lowercase();
-            let is_name = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
-            let is_single = SAME.iter().any(|row| row.0 == name)
-                || matches!(
-                    &*name,
-                    "dir" | "include" | "io-threads" | "tls-port" | "tls-auth-clients"
-                );
-            if !is_name || words.len() > 1 && words[0] == "=" {
-                return Err(wrong("this is no directive of Redis, such as `port 6379`"));
-            } else if is_single && words.len() != 1 {
-                return Err(wrong(&format!("{name} takes one value, and no comment behind it")));
-            } else if name != "include" {
-                self.directives.insert(name, words);
-            } else if depth == MOST_DEPTH {
-                return Err(wrong("the files include each other"));
-            } else {
-                let files = included(path, &words[0]).map_err(|problem| wrong(&problem))?;
-                if files.is_empty() {
-                    self.left_out.push(format!("include {}: no file matches", words[0]));
-                }
-                files.iter().try_for_each(|file| self.read(file, depth + 1))?;
-            }
+    fn add(&mut self, Directive { place, name, values }: Directive) -> Result<(), String> {
+        let is_name = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
+        if !is_name || values.len() > 1 && values[0] == "=" {
+            return Err(format!("{place}: this is no directive of Redis, such as `port 6379`"));
         }
+        let is_single = SAME.iter().any(|row| row.0 == name)
+            || matches!(&*name, "dir" | "include" | "io-threads" | "tls-port" | "tls-auth-clients");
+        if is_single && values.len() != 1 {
+            return Err(format!("{place}: {name} takes one value, and no comment behind it"));
+        }
+        self.directives.insert(name, values);
         Ok(())
     }
 
@@ -203,15 +182,4 @@ impl Translation {
             self.left_out.push(format!("{directive}: {setting} does not take this value"));
         }
     }
-}
-
-/// The files that an `include` in the file `path` names, in the order in which Redis reads them.
-pub(in crate::app) fn included(path: &Path, name: &str) -> Result<Vec<PathBuf>, String> {
-    if !name.contains(['*', '?', '[']) {
-        return Ok(vec![path.with_file_name(name)]);
-    }
-    let beside = PathBuf::from(Pattern::escape(&path.to_string_lossy())).with_file_name(name);
-    let options = MatchOptions { require_literal_leading_dot: true, ..MatchOptions::new() };
-    let found = glob_with(&beside.to_string_lossy(), options).map_err(|error| error.msg)?;
-    found.collect::<Result<_, _>>().map_err(|error| error.to_string())
 }

@@ -1,8 +1,7 @@
 //! Partitions, leaders and replicas, as the nodes report them by HTTP.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use std::io;
 use std::time::Duration;
 
 use driftless::node::placement;
@@ -11,7 +10,10 @@ use driftless_core::PartitionId;
 use driftless_core::placement::Placement;
 use serde_json::Value;
 
-use super::super::Failure;
+use crate::app::Failure;
+use crate::app::http::Access;
+use crate::app::login::Login;
+use crate::app::secure::Secure;
 
 /// Time limit for an answer.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -70,13 +72,7 @@ pub(super) fn committed(port: u16) -> Result<Committed, Failure> {
 
 /// The body of a page.
 fn get(port: u16, path: &str) -> Result<String, Failure> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    match text.split_once("\r\n\r\n") {
-        Some((head, body)) if head.starts_with("HTTP/1.1 200 ") => Ok(body.to_owned()),
-        _ => Err(format!("{path} was answered with {text:?}").into()),
-    }
+    let access =
+        Access { secure: &Secure::default(), login: &Login::default(), patience: PATIENCE };
+    Ok(io::read_to_string(access.get("127.0.0.1", port, path)?)?)
 }

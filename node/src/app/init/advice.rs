@@ -137,7 +137,7 @@ fn print_installation(root: &Path, nodes: &[Node], program: Option<&Path>) {
 fn list_shared(root: &Path, written: &[PathBuf]) {
     let shared: Vec<_> = written.iter().filter(|path| path.parent() == Some(root)).collect();
     if !shared.is_empty() {
-        say!("\nThese files replace their earlier versions:");
+        say!("\nThese files are new. Their earlier versions are in the folder archive:");
     }
     for path in shared {
         say!("  {}", path.display());

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use driftless::clock;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -16,7 +17,6 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::folder::{Access, Folder};
-use super::hex;
 use super::machine::file_of;
 use super::plan::{Node, Plan};
 use crate::app::Failure;
@@ -43,7 +43,7 @@ impl Authority {
     /// A new authority. Earlier ones stay trusted, because nodes still show their certificates.
     pub(crate) fn create(folder: &mut Folder) -> Result<Self, Failure> {
         let earlier = folder.read(TRUSTED)?;
-        if earlier.is_none() && folder.has(super::plan::FILE)? {
+        if earlier.is_none() && folder.has(super::plan::FILE) {
             return Err(missing_certificate(folder));
         }
         let key = KeyPair::generate()?;
@@ -56,12 +56,12 @@ impl Authority {
 
     pub(crate) fn read(folder: &Folder) -> Result<Self, Failure> {
         let trusted = trusted(folder)?;
-        let path = folder.path(KEY)?;
+        let path = folder.path(KEY);
         let wrong = |problem: &str| format!("{} {problem}: {REMEDY}", path.display());
         let key = folder.read(KEY)?.ok_or_else(|| wrong("is missing"))?;
         let key = KeyPair::from_pem(&key).map_err(|_| wrong("is damaged"))?;
         if !certificates(&trusted).any(|it| has_key(&it, &key)) {
-            let problem = format!("is not the key of {}", folder.path(TRUSTED)?.display());
+            let problem = format!("is not the key of {}", folder.path(TRUSTED).display());
             return Err(wrong(&problem).into());
         }
         Ok(Self { issuer: Issuer::new(own_params(&key)?, key) })
@@ -146,7 +146,7 @@ fn has_key(certificate: &CertificateDer<'_>, key: &KeyPair) -> bool {
 fn key_of(folder: &mut Folder, node: &Node) -> Result<KeyPair, Failure> {
     let name = file_of(node, NODE_KEY);
     if let Some(text) = folder.read(&name)? {
-        let path = folder.path(&name)?;
+        let path = folder.path(&name);
         let problem = format!("{} is damaged: delete it to get a new key", path.display());
         return KeyPair::from_pem(&text).map_err(|_| problem.into());
     }
@@ -157,7 +157,7 @@ fn key_of(folder: &mut Folder, node: &Node) -> Result<KeyPair, Failure> {
 
 /// The name of an authority follows from its key, so no certificate has to be parsed for it.
 fn own_params(key: &KeyPair) -> Result<CertificateParams, Failure> {
-    let mark = hex(&digest(&SHA256, key.public_key_raw()).as_ref()[..8]);
+    let mark = HEXLOWER.encode(&digest(&SHA256, key.public_key_raw()).as_ref()[..8]);
     let mut params = params(&format!("Driftless authority {mark}"), Vec::new(), DAYS)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -177,8 +177,5 @@ fn params(subject: &str, names: Vec<String>, days: u32) -> Result<CertificatePar
 }
 
 fn missing_certificate(folder: &Folder) -> Failure {
-    match folder.path(TRUSTED) {
-        Ok(path) => format!("{} is missing: copy it from any node", path.display()).into(),
-        Err(error) => error,
-    }
+    format!("{} is missing: copy it from any node", folder.path(TRUSTED).display()).into()
 }

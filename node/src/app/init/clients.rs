@@ -25,13 +25,11 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 /// Writes the files that have changed.
 pub(crate) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
     let trusted = folder.read(TRUSTED)?.ok_or_else(|| format!("the folder lacks {TRUSTED}"))?;
-    let path = folder.path(TRUSTED)?;
-    let ca_file = path.file_name().unwrap_or_default().to_string_lossy();
     folder.put(CONNECTION, connection(plan, trusted.clone()), Access::Owner)?;
-    folder.put("application.env", application(plan, &ca_file, &trusted), Access::Owner)?;
-    folder.put("haproxy.cfg", haproxy(plan, &ca_file), Access::Anybody)?;
-    folder.put("prometheus.yaml", prometheus(plan, &ca_file), Access::Owner)?;
-    if folder.has_plain_names() || !folder.has("alerts.yaml")? {
+    folder.put("application.env", application(plan, &trusted), Access::Owner)?;
+    folder.put("haproxy.cfg", haproxy(plan), Access::Anybody)?;
+    folder.put("prometheus.yaml", prometheus(plan), Access::Owner)?;
+    if folder.is_applied() || !folder.has("alerts.yaml") {
         folder.put("alerts.yaml", ALERTS.to_owned(), Access::Anybody)?;
     }
     Ok(())
@@ -54,7 +52,7 @@ cacert = {trusted}
 }
 
 /// A shell, systemd and Docker Compose all take text in single quotes as it is.
-fn application(plan: &Plan, ca_file: &str, trusted: &str) -> String {
+fn application(plan: &Plan, trusted: &str) -> String {
     let password = utf8_percent_encode(&plan.secrets.application_password, NON_ALPHANUMERIC);
     let host = bracketed(plan.proxies().first().map_or("127.0.0.1", String::as_str));
     let port = plan.proxy_port();
@@ -66,21 +64,21 @@ fn application(plan: &Plan, ca_file: &str, trusted: &str) -> String {
     format!(
         "# For applications, through HAProxy. This user can neither flush nor configure.
 
-# For Redis.from_url of redis-py, and for `driftless -u`. It contains {ca_file}.
+# For Redis.from_url of redis-py, and for `driftless -u`. It contains {TRUSTED}.
 REDIS_PY_URL='{checked}'
 
 # Celery reads these by itself, and prefers them to the settings in its code.
 CELERY_BROKER_URL='{checked}'
 CELERY_RESULT_BACKEND='{checked}'
 
-# For ioredis and other clients, which must trust {ca_file}. For Node.js, copy it to this path.
+# For ioredis and other clients, which must trust {TRUSTED}. For Node.js, copy it to this path.
 NODE_EXTRA_CA_CERTS={INSTALLED_AUTHORITIES}
 REDIS_URL={url}
 "
     )
 }
 
-fn haproxy(plan: &Plan, ca_file: &str) -> String {
+fn haproxy(plan: &Plan) -> String {
     let ports = plan.ports();
     let port = plan.proxy_port();
     let mut names = plan.nodes().iter().map(|it| it.host.name());
@@ -96,7 +94,7 @@ fn haproxy(plan: &Plan, ca_file: &str) -> String {
     let servers = servers(plan);
     let http = ports.http;
     format!(
-        "# For HAProxy 2.4 or newer, with {ca_file} beside this file. TLS passes through to the nodes,
+        "# For HAProxy 2.4 or newer, with {TRUSTED} beside this file. TLS passes through to the nodes,
 # so clients must dial localhost, or a name from the list `proxies` of init.toml.
 global
     default-path config
@@ -119,7 +117,7 @@ listen driftless
     # A node is down after three failed checks, which take longer than an election.
     option httpchk GET /health/ready
     timeout check 2s
-    default-server check port {http} check-ssl verify required ca-file {ca_file}
+    default-server check port {http} check-ssl verify required ca-file {TRUSTED}
     default-server inter 1s fastinter 500ms downinter 500ms fall 3 rise 2
     # The clients of a dead machine would otherwise wait for their own timeouts.
     default-server on-marked-down shutdown-sessions
@@ -154,16 +152,16 @@ fn servers(plan: &Plan) -> String {
 }
 
 /// JSON values are YAML too.
-fn prometheus(plan: &Plan, ca_file: &str) -> String {
+fn prometheus(plan: &Plan) -> String {
     let token = json!(plan.secrets.metrics_token);
     let targets = json!(addresses(plan, plan.ports().http));
     format!(
-        "# A job for Prometheus, with {ca_file} and alerts.yaml beside this file.
+        "# A job for Prometheus, with {TRUSTED} and alerts.yaml beside this file.
 scrape_configs:
   - job_name: driftless
     scheme: https
     tls_config:
-      ca_file: {ca_file}
+      ca_file: {TRUSTED}
     authorization:
       credentials: {token}
     static_configs:

@@ -1,8 +1,7 @@
 //! The folder of a cluster. No version of a file in it is ever lost.
 //!
-//! Until `apply` has run there, the second version of `haproxy.cfg` is `haproxy.2.cfg`, and the
-//! highest number counts. Afterwards files have their plain names, and earlier versions move to the
-//! archive.
+//! Earlier versions move to the archive. Releases before 0.8.0 have written `haproxy.2.cfg` beside
+//! `haproxy.cfg` instead, so a folder that is opened notes which of those versions count.
 
 mod disk;
 mod versions;
@@ -11,11 +10,12 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 use self::disk::{Archive, about, create_directory, write_whole};
-use self::versions::{newest_version, numbered_files, with_version};
-use super::{hex, plan};
+use self::versions::{Numbered, numbered_files};
+use super::plan;
 use crate::app::Failure;
 
 /// The digest of each file as it was last written. It also shows that `apply` has run.
@@ -32,7 +32,12 @@ pub(crate) enum Access {
 #[derive(Debug)]
 pub(crate) struct Folder {
     root: PathBuf,
-    has_plain_names: bool,
+    /// Whether `apply` writes the files.
+    is_applied: bool,
+    /// The files of an earlier release whose newest version has a number.
+    numbered: Vec<Numbered>,
+    /// Whether the next commit gives them their plain names.
+    drops_numbers: bool,
     digests: BTreeMap<String, String>,
     pending: Vec<Pending>,
     /// The folders of machines that move to the archive.
@@ -43,9 +48,7 @@ pub(crate) struct Folder {
 
 #[derive(Debug)]
 struct Pending {
-    /// The name without a version.
     name: String,
-    path: PathBuf,
     text: String,
     access: Access,
 }
@@ -69,7 +72,7 @@ impl Folder {
         create_directory(root).map_err(about(root))?;
         let mut folder = Self::lock(root)?;
         let shown = root.display();
-        if folder.has(plan::FILE)? {
+        if folder.has(plan::FILE) {
             let advice = "use `driftless apply`, or another --dir for another cluster";
             return Err(format!("{shown} has a cluster already: {advice}").into());
         }
@@ -83,11 +86,11 @@ impl Folder {
 
     /// A folder that `init` has written.
     pub(crate) fn open(root: &Path) -> Result<Self, Failure> {
-        if newest_version(&root.join(plan::FILE))?.is_none() {
+        let folder = root.is_dir().then(|| Self::lock(root)).transpose()?;
+        folder.filter(|it| it.has(plan::FILE)).ok_or_else(|| {
             let advice = "give the folder that `driftless init` has written as --dir";
-            return Err(format!("{} has no {}: {advice}", root.display(), plan::FILE).into());
-        }
-        Self::lock(root)
+            format!("{} has no {}: {advice}", root.display(), plan::FILE).into()
+        })
     }
 
     fn lock(root: &Path) -> Result<Self, Failure> {
@@ -101,7 +104,9 @@ impl Folder {
         let lines = listed.iter().flat_map(|it| it.lines()).filter_map(|it| it.split_once("  "));
         Ok(Self {
             root: root.to_owned(),
-            has_plain_names: listed.is_some(),
+            is_applied: listed.is_some(),
+            numbered: numbered_files(root)?,
+            drops_numbers: false,
             digests: lines.map(|(digest, name)| (name.to_owned(), digest.to_owned())).collect(),
             pending: Vec::new(),
             retired: Vec::new(),
@@ -109,36 +114,32 @@ impl Folder {
         })
     }
 
-    /// The next commit gives the newest version of each file its plain name.
-    pub(crate) fn with_plain_names(self) -> Self {
-        Self { has_plain_names: true, ..self }
+    /// From the next commit on, `apply` writes the files.
+    pub(crate) fn applied(self) -> Self {
+        Self { is_applied: true, ..self }
     }
 
-    pub(crate) fn has_plain_names(&self) -> bool {
-        self.has_plain_names
+    pub(crate) fn is_applied(&self) -> bool {
+        self.is_applied
+    }
+
+    /// The next commit gives the newest version of each file its plain name.
+    pub(crate) fn drop_numbers(&mut self) {
+        self.drops_numbers = true;
     }
 
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
-    pub(crate) fn has(&self, name: &str) -> Result<bool, Failure> {
-        Ok(self.pending(name).is_some() || newest_version(&self.root.join(name))?.is_some())
-    }
-
-    /// The path that the newest version has after the commit. It may be missing.
-    pub(crate) fn path(&self, name: &str) -> Result<PathBuf, Failure> {
-        match self.pending(name) {
-            Some(pending) => Ok(pending.path.clone()),
-            None if self.has_plain_names => Ok(self.root.join(name)),
-            None => self.stored_path(name),
-        }
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.pending(name).is_some() || self.is_stored(name)
     }
 
     /// The path of the newest version on the disk, which may be missing.
-    pub(crate) fn stored_path(&self, name: &str) -> Result<PathBuf, Failure> {
-        let first = self.root.join(name);
-        Ok(with_version(&first, newest_version(&first)?.unwrap_or(1)))
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        let plain = self.root.join(name);
+        self.numbered.iter().find(|it| it.plain() == plain).map_or(plain, Numbered::newest)
     }
 
     /// The text of the newest version.
@@ -151,10 +152,10 @@ impl Folder {
 
     /// The text of the newest version on the disk.
     pub(crate) fn read_stored(&self, name: &str) -> Result<Option<String>, Failure> {
-        if newest_version(&self.root.join(name))?.is_none() {
+        if !self.is_stored(name) {
             return Ok(None);
         }
-        let path = self.stored_path(name)?;
+        let path = self.path(name);
         Ok(Some(driftless::unicode::read_file(&path).map_err(about(&path))?))
     }
 
@@ -179,24 +180,11 @@ impl Folder {
 
     /// Adds a version of a file, unless the newest one has this text.
     pub(crate) fn put(&mut self, name: &str, text: String, access: Access) -> Result<(), Failure> {
-        let first = self.root.join(name);
-        let newest = newest_version(&first)?.filter(|_| !self.has_plain_names);
-        let path = with_version(&first, newest.map_or(1, |it| it.saturating_add(1)));
-        self.push(Pending { name: name.to_owned(), path, text, access })
-    }
-
-    /// The same for a file that works only under its plain name.
-    pub(crate) fn replace(&mut self, name: &str, text: String) -> Result<(), Failure> {
-        let path = self.root.join(name);
-        self.push(Pending { name: name.to_owned(), path, text, access: Access::Anybody })
-    }
-
-    fn push(&mut self, file: Pending) -> Result<(), Failure> {
-        self.pending.retain(|it| it.name != file.name);
-        if self.read_stored(&file.name)?.as_ref() == Some(&file.text) {
-            self.digests.insert(file.name, digest_of(&file.text));
+        self.pending.retain(|it| it.name != name);
+        if self.read_stored(name)?.as_ref() == Some(&text) {
+            self.digests.insert(name.to_owned(), digest_of(&text));
         } else {
-            self.pending.push(file);
+            self.pending.push(Pending { name: name.to_owned(), text, access });
         }
         Ok(())
     }
@@ -208,7 +196,7 @@ impl Folder {
 
     pub(crate) fn changes(&self) -> Result<Vec<Change<'_>>, Failure> {
         let mut changes = Vec::new();
-        for Pending { name, text, access, .. } in &self.pending {
+        for Pending { name, text, access } in &self.pending {
             let is_edited = |old: &String| self.digests.get(name) != Some(&digest_of(old));
             let edited = self.read_stored(name)?.filter(is_edited);
             changes.push(Change { name, text, access: *access, edited });
@@ -216,37 +204,41 @@ impl Folder {
         Ok(changes)
     }
 
-    /// The numbered files that the next commit gives their plain names.
-    pub(crate) fn numbered(&self) -> Result<Vec<PathBuf>, Failure> {
-        Ok(numbered_files(&self.root)?.into_iter().map(|it| it.newest()).collect())
+    /// Whether the newest version of any file has a number.
+    pub(crate) fn has_numbers(&self) -> bool {
+        !self.numbered.is_empty()
     }
 
-    /// Writes the files in their order, and returns their paths.
+    /// Writes the files in their order, and returns the paths that have a new text.
     pub(crate) fn commit(&mut self) -> Result<Vec<PathBuf>, Failure> {
         let archive = Archive::next_in(&self.root);
-        if self.has_plain_names {
-            for file in numbered_files(&self.root)? {
-                file.make_plain(&archive)?;
-            }
+        let mut written = Vec::new();
+        while let Some(file) = self.numbered.pop_if(|_| self.drops_numbers) {
+            file.make_plain(&archive)?;
+            written.push(file.plain().to_owned());
         }
         let pending = std::mem::take(&mut self.pending);
         let mut created = Vec::new();
-        if let Err(error) = pending.iter().try_for_each(|it| it.write(&archive, &mut created)) {
-            if self.has_plain_names {
-                return Err(error.into());
+        for file in &pending {
+            let path = self.root.join(&file.name);
+            if let Err(error) = file.write(&path, &archive, &mut created) {
+                for path in created.iter().rev() {
+                    let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
+                }
+                let is_undone = written.iter().all(|it| created.contains(it));
+                let outcome = if is_undone { "nothing was written" } else { "some files are new" };
+                return Err(format!("{error}; {outcome}").into());
             }
-            for path in created.iter().rev() {
-                let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
-            }
-            return Err(format!("{error}; nothing was written").into());
+            written.retain(|it| *it != path);
+            written.push(path);
         }
         for name in std::mem::take(&mut self.retired) {
             archive.take(&self.root.join(name))?;
         }
-        if self.has_plain_names {
+        if self.is_applied {
             self.note_digests(&pending)?;
         }
-        Ok(pending.into_iter().map(|it| it.path).collect())
+        Ok(written)
     }
 
     fn note_digests(&mut self, written: &[Pending]) -> Result<(), String> {
@@ -256,6 +248,10 @@ impl Folder {
         write_whole(&self.root.join(DIGESTS), &lines.concat(), Access::Owner)
     }
 
+    fn is_stored(&self, name: &str) -> bool {
+        self.path(name).symlink_metadata().is_ok()
+    }
+
     fn pending(&self, name: &str) -> Option<&Pending> {
         self.pending.iter().find(|it| it.name == name)
     }
@@ -263,20 +259,25 @@ impl Folder {
 
 impl Pending {
     /// Notes each path that it creates.
-    fn write(&self, archive: &Archive, created: &mut Vec<PathBuf>) -> Result<(), String> {
-        let parent = self.path.parent().expect("a file lies in the folder");
+    fn write(
+        &self,
+        path: &Path,
+        archive: &Archive,
+        created: &mut Vec<PathBuf>,
+    ) -> Result<(), String> {
+        let parent = path.parent().expect("a file lies in the folder");
         if create_directory(parent).map_err(about(parent))? {
             created.push(parent.to_owned());
         }
-        if self.path.symlink_metadata().is_ok() {
-            archive.copy(&self.path)?;
+        if path.symlink_metadata().is_ok() {
+            archive.copy(path)?;
         } else {
-            created.push(self.path.clone());
+            created.push(path.to_owned());
         }
-        write_whole(&self.path, &self.text, self.access)
+        write_whole(path, &self.text, self.access)
     }
 }
 
 fn digest_of(text: &str) -> String {
-    hex(digest(&SHA256, text.as_bytes()).as_ref())
+    HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref())
 }

@@ -41,8 +41,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(crate) fn run(root: &Path) -> Result<(), Failure> {
     let mut folder = Folder::open(root)?;
     let plan = Plan::read(&folder)?;
-    if folder.has(DONE)? {
-        advice::about_second_founding(&folder.path(DONE)?);
+    if folder.has(DONE) {
+        advice::about_second_founding(&folder.path(DONE));
         return Ok(());
     }
     if !plan.has_all_founders() && !is_running(&folder, &plan)? {
@@ -60,7 +60,7 @@ pub(crate) fn run(root: &Path) -> Result<(), Failure> {
         format!("cannot create the user for applications: {error}; repeat this command")
     })?;
     say!("the user `{APPLICATION_USER}` exists for applications");
-    let connection = folder.path(clients::CONNECTION)?;
+    let connection = folder.path(clients::CONNECTION);
     mark(&mut folder)?;
     folder.commit()?;
     advice::after_founding(&connection);
@@ -68,7 +68,7 @@ pub(crate) fn run(root: &Path) -> Result<(), Failure> {
 }
 
 pub(crate) fn mark(folder: &mut Folder) -> Result<(), Failure> {
-    if folder.has(DONE)? {
+    if folder.has(DONE) {
         return Ok(());
     }
     note_wanted(folder)?;
@@ -82,7 +82,7 @@ fn note_wanted(folder: &mut Folder) -> Result<(), Failure> {
 /// Whether the operator begins the cluster anew without one of its founders, and no node
 /// contradicts that.
 pub(super) fn needs_other_founders(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
-    let begins_anew = folder.has(WANTED)? && !folder.has(DONE)?;
+    let begins_anew = folder.has(WANTED) && !folder.has(DONE);
     Ok(begins_anew && !plan.has_all_founders() && !is_running(folder, plan)?)
 }
 
@@ -105,7 +105,7 @@ fn is_running(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
 /// How the operator connects. The certificate of a node serves if clients must show one.
 pub(crate) fn secure(folder: &Folder, plan: &Plan) -> Result<Secure, Failure> {
     let pem = |name: &str| -> Result<Option<Pem>, Failure> {
-        let path = folder.path(name)?;
+        let path = folder.path(name);
         Ok(folder.read(name)?.map(|text| Pem::within(&path, text)))
     };
     let mut secure = Secure { tls: true, cacert: pem(TRUSTED)?, ..Secure::default() };
@@ -128,9 +128,9 @@ pub(crate) fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
         cluster: Some(plan.cluster.clone()),
         cluster_secret: Some(plan.secrets.cluster_secret.clone()),
         tls_nodes: Some(true),
-        tls_cert: Some(folder.path(&format!("{first}/{NODE_CERTIFICATE}"))?),
-        tls_key: Some(folder.path(&format!("{first}/{NODE_KEY}"))?),
-        tls_ca: Some(folder.path(TRUSTED)?),
+        tls_cert: Some(folder.path(&format!("{first}/{NODE_CERTIFICATE}"))),
+        tls_key: Some(folder.path(&format!("{first}/{NODE_KEY}"))),
+        tls_ca: Some(folder.path(TRUSTED)),
         ..Flags::default()
     };
     let extras = Extras::check(&ExtraFlags::default())?;

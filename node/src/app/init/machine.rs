@@ -56,7 +56,7 @@ pub(crate) fn file_of(node: &Node, name: &str) -> String {
 /// Brings the files up to date. Until `apply` has run, the operator's edits of them stay.
 pub(crate) fn write(folder: &mut Folder, plan: &Plan, node: &Node) -> Result<(), Failure> {
     let name = file_of(node, SETTINGS);
-    let keeps_edits = !folder.has_plain_names();
+    let keeps_edits = !folder.is_applied();
     let earlier = folder.read(&name)?.filter(|_| keeps_edits).map(|it| parse_variables(&it));
     let text = match &earlier {
         Some(earlier) => settings_with_edits(plan, node, earlier),
@@ -65,15 +65,11 @@ pub(crate) fn write(folder: &mut Folder, plan: &Plan, node: &Node) -> Result<(),
     if earlier != Some(parse_variables(&text)) {
         folder.put(&name, text, Access::Owner)?;
     }
-    if !keeps_edits || !folder.has(&file_of(node, UNIT))? {
+    if !keeps_edits || !folder.has(&file_of(node, UNIT)) {
         folder.put(&file_of(node, UNIT), UNIT_TEXT.to_owned(), Access::Anybody)?;
     }
-    if !keeps_edits {
-        let text = "install.sh ignores numbered files here.\n".to_owned();
-        folder.replace(&file_of(node, "plain-names"), text)?;
-    }
-    folder.replace(&file_of(node, "install.sh"), INSTALLER.to_owned())?;
-    folder.replace(&file_of(node, ORIGIN), Origin::text(plan, node))
+    folder.put(&file_of(node, "install.sh"), INSTALLER.to_owned(), Access::Anybody)?;
+    folder.put(&file_of(node, ORIGIN), Origin::text(plan, node), Access::Anybody)
 }
 
 /// The text of `driftless.env`.

@@ -228,10 +228,7 @@ impl Plan {
 }
 
 fn wrong(folder: &Folder, problem: &str) -> Failure {
-    match folder.stored_path(FILE) {
-        Ok(path) => format!("{} has an error: {problem}", path.display()).into(),
-        Err(error) => error,
-    }
+    format!("{} has an error: {problem}", folder.path(FILE).display()).into()
 }
 
 /// Checks the name of a cluster or a zone.

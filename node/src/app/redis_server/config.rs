@@ -7,7 +7,7 @@ use driftless_core::command::types::MODULE_TYPES;
 use driftless_core::room::parse_bytes;
 
 use super::directives::{self, Form, Row, Use};
-use super::reader::{Directive, split};
+use crate::app::redis_conf::{Directive, split};
 
 /// CONFIG GET shows no secret, and the node's own value where that may differ from the line.
 const NOT_SHOWN: [&str; 9] = [

@@ -12,7 +12,7 @@ use std::process::Stdio;
 
 use super::config::Config;
 use super::process;
-use super::reader::Directive;
+use crate::app::redis_conf::Directive;
 use crate::app::{Failure, title};
 
 /// The variable by which the child knows its role.

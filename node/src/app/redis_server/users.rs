@@ -12,8 +12,8 @@ use driftless::unicode;
 use driftless_core::command::access::{self, DEFAULT, acl_line};
 
 use super::config::Config;
-use super::reader::Directive;
 use crate::app::cli::load::rules;
+use crate::app::redis_conf::Directive;
 use crate::app::resp::{Answer, Connection, unexpected};
 
 /// The rules that give `default` its first state back.

@@ -54,13 +54,10 @@ pub(super) async fn read<T: DeserializeOwned>(
 
 /// A body without a byte order mark. It is copied only if it is UTF-16.
 fn in_utf8(body: &Bytes) -> Result<Bytes, Problem> {
-    let text = unicode::decode(body).map_err(|error| Problem::bad_request(error.to_string()))?;
-    if let Err(error) = str::from_utf8(&text) {
-        let at = error.valid_up_to() + 1;
-        return Err(Problem::bad_request(format!("The body is not UTF-8 at byte {at}")));
-    }
+    let text =
+        unicode::decode(body).map_err(|it| Problem::bad_request(format!("The body, {it}")))?;
     Ok(match text {
-        Cow::Borrowed(text) => body.slice_ref(text),
+        Cow::Borrowed(text) => body.slice_ref(text.as_bytes()),
         Cow::Owned(text) => text.into(),
     })
 }

@@ -1,5 +1,13 @@
 //! Finds the end of a request: a line break, or the closing brace of a JSON object.
 
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// A request without the mark and the spaces around it. `None` for an empty line or a comment.
+pub(super) fn content(request: &[u8]) -> Option<&[u8]> {
+    let text = request.strip_prefix(BYTE_ORDER_MARK).unwrap_or(request).trim_ascii();
+    (!matches!(text, [] | [b'#', ..])).then_some(text)
+}
+
 /// The progress through one request.
 #[derive(Debug, Default)]
 pub(super) enum Framing {
@@ -51,7 +59,8 @@ impl Framing {
                 (_, b'\n') => return Some(at + 1),
                 (Self::Start, b'{') => *self = Self::Object(Object::default()),
                 (Self::Closed, b'{') => return Some(at),
-                (Self::Start, 0xef | 0xbb | 0xbf) | (_, b' ' | b'\t' | b'\r') => {}
+                (Self::Start, _) if BYTE_ORDER_MARK.contains(&byte) => {}
+                (_, b' ' | b'\t' | b'\r') => {}
                 // Other text behind an object makes its whole line one invalid request.
                 (Self::Start | Self::Line | Self::Closed, _) => *self = Self::Line,
             }

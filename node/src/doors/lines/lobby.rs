@@ -1,10 +1,9 @@
 //! Clients of lines in the [lobby](crate::doors::lobby). All their requests wait.
 
-use super::framing::Framing;
+use super::framing::{Framing, content};
 use super::{error_line, explain, is_http};
 use crate::doors::lobby::{Conversation, Dialect, Guest, Lobby, Replied, Urgency};
 use crate::local_client::CommandError;
-use crate::unicode;
 
 /// Serves a guest here, and then at the real door.
 pub(in crate::doors) async fn serve_guest(lobby: &Lobby, guest: Guest) {
@@ -32,7 +31,7 @@ impl Conversation for Lines<'_> {
     fn reply(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Replied {
         let Some(used) = Framing::default().end_in(bytes) else { return Replied::Incomplete };
         let line = &bytes[..used];
-        if matches!(unicode::strip_mark(line).map(<[u8]>::trim_ascii), Some([] | [b'#', ..])) {
+        if content(line).is_none() {
             return Replied::Answered(used);
         }
         self.refuse(line, out);

@@ -58,36 +58,59 @@ fn a_certificate_is_renewed_only_for_a_reason() {
     operator.refuses("apply --render --renew", "--new-authority");
 }
 
-#[test]
-fn the_newest_versions_get_the_plain_names_and_no_edit_is_lost() {
-    let operator = Operator::new("plain");
+/// A folder as 0.7.0 leaves it after later steps of `init`: stale files have the plain names.
+fn numbered_folder(name: &str) -> Operator {
+    let operator = Operator::new(name);
     operator.run("init db1 db2 db3");
-    operator.run("init --add db4");
-    operator.run("init --new-authority");
-    operator.run("init --remove db1");
-    operator.edit("haproxy.4.cfg", "retries 3", "retries 7");
+    operator.edit("haproxy.cfg", "ca-file ca.pem", "ca-file ca.2.pem");
+    for (plain, newest) in [
+        ("init.toml", "init.3.toml"),
+        ("ca.key", "ca.2.key"),
+        ("ca.pem", "ca.2.pem"),
+        ("haproxy.cfg", "haproxy.10.cfg"),
+        ("connection.toml", "connection.4.toml"),
+        ("db2/node.pem", "db2/node.2.pem"),
+    ] {
+        fs::copy(operator.path(plain), operator.path(newest)).unwrap();
+        fs::write(operator.path(plain), format!("the first {plain}")).unwrap();
+    }
+    fs::write(operator.path("haproxy.9.cfg"), "the ninth").unwrap();
+    operator
+}
+
+#[test]
+fn the_newest_versions_get_the_plain_names_and_no_file_is_lost() {
+    for line in ["apply --render", "init --add db4", "init --remove db1"] {
+        let operator = numbered_folder("plain");
+        let before = operator.files();
+        operator.refuses("init --add db2", "has db2 already");
+        operator.run(line);
+        let after = operator.files();
+        assert_eq!(after["ca.key"], before["ca.2.key"], "{line}");
+        assert_eq!(after["db2/node.pem"], before["db2/node.2.pem"], "{line}");
+        assert_has(&after["haproxy.cfg"], "ca-file ca.pem");
+        for (name, text) in &before {
+            assert!(after.values().any(|it| it == text), "{line} has lost {name}");
+        }
+        let mut numbered = after.keys().filter(|name| name.matches('.').count() > 1);
+        assert!(numbered.all(|name| name.starts_with("archive/")), "{line}: {after:?}");
+        assert_eq!(mode(&operator.path("archive")), 0o700);
+    }
+}
+
+#[test]
+fn apply_names_each_edit_that_it_replaces_but_no_secret() {
+    let operator = numbered_folder("edits");
+    operator.edit("haproxy.10.cfg", "retries 3", "retries 7");
     operator.edit("connection.4.toml", "password = \"", "password = \"by-hand");
-    let before = operator.files();
     let said = operator.run("apply --render");
     assert_has(&said, "haproxy.cfg loses: retries 7");
-    assert!(
-        said.contains("connection.toml loses: password =") && !said.contains("by-hand"),
-        "{said}"
-    );
-    let after = operator.files();
-    assert_eq!(after["init.toml"], before["init.3.toml"]);
-    assert_eq!(after["ca.key"], before["ca.2.key"]);
-    assert_has(&after["haproxy.cfg"], "ca-file ca.pem");
-    for (name, text) in &before {
-        assert!(after.values().any(|it| it == text), "{name} is lost");
-    }
-    let is_left = |name: &&String| name.contains(".2.") || name.starts_with("db1");
-    assert!(after.keys().filter(is_left).all(|name| name.starts_with("archive/")), "{after:?}");
-    assert_eq!(mode(&operator.path("archive")), 0o700);
+    assert_has(&said, "connection.toml loses: password =");
+    assert!(!said.contains("by-hand"), "{said}");
 
-    operator.run("init --add db5");
-    assert_has(&operator.read("haproxy.cfg"), "db5");
-    assert!(!operator.path("haproxy.2.cfg").exists());
+    operator.run("init --remove db1");
+    operator.run("apply --render");
+    assert!(!operator.path("db1").exists(), "the folder of a former machine is in the archive");
 }
 
 #[test]
@@ -126,7 +149,7 @@ fn without_apply_an_empty_machine_gets_the_present_secrets_and_the_backups() {
     assert!(!operator.variables("db4").contains_key("DRIFTLESS_BACKUP_DIR"));
     operator.run("init --remove db1");
     assert!(operator.variables("db4").contains_key("DRIFTLESS_BACKUP_DIR"));
-    operator.edit("init.3.toml", "\npassword = \"", "\npassword = \"new-");
+    operator.edit("init.toml", "\npassword = \"", "\npassword = \"new-");
     operator.run("init --renew");
     let variables = operator.variables("db2");
     assert!(variables["DRIFTLESS_PASSWORD"].starts_with("new-"));

@@ -14,9 +14,9 @@ use super::{Operator, assert_has, outcome};
 const HOSTS: [&str; 4] = ["127.95.0.1", "127.95.0.2", "127.95.0.3", "127.95.0.4"];
 
 impl Operator {
-    fn start(&self, host: &str, certificate: &str, authorities: &str) -> Running {
+    fn start(&self, host: &str) -> Running {
         let log = File::options().create(true).append(true).open(self.0.join(host)).unwrap();
-        let mut serve = self.serve(host, certificate, authorities);
+        let mut serve = self.serve(host);
         serve.args(["--backup-dir", "backups"]).stdout(log.try_clone().unwrap()).stderr(log);
         Running::start(&mut serve)
     }
@@ -38,7 +38,7 @@ fn found(name: &str, flags: &str) -> (Operator, Vec<Running>) {
     let operator = Operator::new(name);
     let hosts = HOSTS[..3].join(" ");
     operator.run(&format!("init {hosts} --first-port {} {flags}", ports_in_a_row(1)));
-    let nodes = HOSTS[..3].iter().map(|host| operator.start(host, "node.pem", "ca.pem")).collect();
+    let nodes = HOSTS[..3].iter().map(|host| operator.start(host)).collect();
     assert_has(&operator.run("init --found"), "founded a cluster of 3 nodes");
     (operator, nodes)
 }
@@ -86,7 +86,7 @@ fn tools_take_the_urls_of_applications_as_a_shell_reads_them() {
     let operator = Operator::new("urls");
     let port = ports_in_a_row(1);
     operator.run(&format!("init {} --first-port {port}", HOSTS[0]));
-    let _node = operator.start(HOSTS[0], "node.pem", "ca.pem");
+    let _node = operator.start(HOSTS[0]);
     operator.run("init --found");
     let stranger = Operator::new("urls-of-another-cluster");
     stranger.run(&format!("init {}", HOSTS[0]));
@@ -107,7 +107,7 @@ fn tools_take_the_urls_of_applications_as_a_shell_reads_them() {
 fn missing_volumes_lead_to_no_second_founding() {
     let operator = Operator::new("second");
     operator.run(&format!("init {} --first-port {}", HOSTS[0], ports_in_a_row(1)));
-    let node = operator.start(HOSTS[0], "node.pem", "ca.pem");
+    let node = operator.start(HOSTS[0]);
     assert_has(&operator.run("init --found"), "founded a cluster");
     drop(node);
     // No node answers, so an order would fail.
@@ -121,21 +121,22 @@ fn a_cluster_grows_and_outlives_the_key_of_its_authority() {
     assert_has(&operator.ask("acl setuser app -set"), "OK");
     fs::remove_file(operator.path("ca.key")).unwrap();
     operator.run("init --new-authority");
+    let old = [0, 1].map(|at| format!("{}/node.pem", HOSTS[at])).map(|it| (operator.read(&it), it));
     operator.run("init --renew");
     operator.run(&format!("init --add {} --zones d", HOSTS[3]));
     nodes.clear();
     // Two nodes still show certificates of the old authority.
-    nodes.push(operator.start(HOSTS[3], "node.pem", "ca.pem"));
-    nodes.push(operator.start(HOSTS[0], "node.pem", "ca.2.pem"));
-    nodes.push(operator.start(HOSTS[1], "node.pem", "ca.2.pem"));
-    nodes.push(operator.start(HOSTS[2], "node.2.pem", "ca.2.pem"));
+    for (certificate, name) in old {
+        fs::write(operator.path(&name), certificate).unwrap();
+    }
+    nodes.extend([3, 0, 1, 2].map(|at| operator.start(HOSTS[at])));
     for host in HOSTS {
-        let line = format!("cli --url cluster/connection.3.toml -h {host} get greeting");
+        let line = format!("cli --url cluster/connection.toml -h {host} get greeting");
         let reply = until("the node serves", || outcome(&mut operator.command(&line)).ok());
         assert_has(&reply, "hello");
     }
     until("the ring has the new node in its zone", || {
-        let members = operator.run("ring nodes --url cluster/connection.3.toml");
+        let members = operator.run("ring nodes --url cluster/connection.toml");
         members.lines().find(|line| line.contains(" d ")).map(drop)
     });
     assert_has(&operator.ask_as_application("set greeting again"), "NOPERM");
@@ -155,7 +156,7 @@ fn present_machines_found_again_but_no_running_node_is_renumbered() {
     operator.refuses("init --found", "run `driftless init --renew`");
     operator.run("init --renew");
     assert_eq!(operator.variables(HOSTS[3])["NODE_NUM"], "1");
-    nodes.extend(HOSTS[1..].iter().map(|host| operator.start(host, "node.pem", "ca.pem")));
+    nodes.extend(HOSTS[1..].iter().map(|host| operator.start(host)));
     assert_has(&operator.run("init --found"), "founded a cluster of 3 nodes");
     assert_has(&operator.ask_as_application("set greeting hello"), "OK");
 }
@@ -169,7 +170,7 @@ fn a_node_takes_the_previous_token_and_answers_a_check_of_its_port() {
     operator.run("apply --render");
     let variables = operator.variables(HOSTS[0]);
     let gossip = format!("{}:{}", HOSTS[0], variables["GOSSIP_PORT"]);
-    let mut serve = operator.serve(HOSTS[0], "node.pem", "ca.pem");
+    let mut serve = operator.serve(HOSTS[0]);
     serve.env("DRIFTLESS_TLS_DOORS", "false").env("DRIFTLESS_FOUNDING", "auto");
     let _node = Running::start(serve.stdout(Stdio::null()).stderr(Stdio::null()));
     let status_for = |token: &str| {

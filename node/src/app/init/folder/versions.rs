@@ -1,4 +1,4 @@
-//! The numbered versions of files, such as `haproxy.2.cfg`.
+//! The numbered versions of files that earlier releases have written, such as `haproxy.2.cfg`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,6 +29,10 @@ pub(super) struct Numbered {
 }
 
 impl Numbered {
+    pub(super) fn plain(&self) -> &Path {
+        &self.first
+    }
+
     pub(super) fn newest(&self) -> PathBuf {
         with_version(&self.first, self.versions.last().copied().unwrap_or(1))
     }
@@ -58,18 +62,14 @@ pub(super) fn numbered_files(root: &Path) -> Result<Vec<Numbered>, String> {
     Ok(files)
 }
 
-pub(super) fn with_version(first: &Path, version: u32) -> PathBuf {
+fn with_version(first: &Path, version: u32) -> PathBuf {
     match first.extension().filter(|_| version > 1) {
         Some(extension) => first.with_extension(format!("{version}.{}", extension.display())),
         None => first.to_owned(),
     }
 }
 
-/// The highest version that exists. Lower ones may have been deleted.
-pub(super) fn newest_version(first: &Path) -> Result<Option<u32>, String> {
-    Ok(versions_of(first)?.pop())
-}
-
+/// The versions that exist, in rising order. Some may have been deleted.
 fn versions_of(first: &Path) -> Result<Vec<u32>, String> {
     let version_of = |name: String| {
         let version = name.rsplit('.').nth(1).and_then(|it| it.parse().ok()).unwrap_or(1);

@@ -1,17 +1,19 @@
 //! Reads the directives of a command line, of its file and of the standard input, as Redis does.
 
+use std::env;
 use std::ffi::OsString;
-use std::io::{self, Read as _};
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 use driftless::unicode;
 use driftless_core::resp::{ArgsBuffer, Parsed, parse};
+use glob::{MatchOptions, Pattern, glob_with};
 use serde::{Deserialize, Serialize};
 
-use crate::app::config::redis::{MOST_DEPTH, included};
-
+/// Files that include each other end at this depth.
+const MOST_DEPTH: usize = 8;
 const COMMAND_LINE: &str = "the command line";
 
 /// One line of a file, or one flag with its values.
@@ -28,7 +30,7 @@ pub(super) struct Directive {
 /// replaced by their contents, and each `dir` is absolute.
 pub(super) fn read(mut words: &[OsString]) -> Result<Vec<Directive>, String> {
     let dir = env::current_dir().map_err(|error| format!("the working directory: {error}"))?;
-    let mut reader = Reader { dir, directives: Vec::new() };
+    let mut reader = Reader { dir, enters_dirs: true, ..Reader::default() };
     let mut reads_input = false;
     if let [first, rest @ ..] = words
         && (first == "-" || !first.as_bytes().starts_with(b"-"))
@@ -36,7 +38,7 @@ pub(super) fn read(mut words: &[OsString]) -> Result<Vec<Directive>, String> {
         words = rest;
         reads_input = first == "-";
         if !reads_input {
-            reader.file(Path::new(first), 0)?;
+            reader.files(first.to_str().ok_or("the name of a file is not UTF-8")?, 0)?;
         }
     }
     if let [rest @ .., last] = words
@@ -46,15 +48,20 @@ pub(super) fn read(mut words: &[OsString]) -> Result<Vec<Directive>, String> {
         reads_input = true;
     }
     if reads_input {
-        let place = "the standard input";
-        let mut bytes = Vec::new();
-        io::stdin().read_to_end(&mut bytes).map_err(|error| format!("{place}: {error}"))?;
-        reader.text(place, &bytes, 0)?;
+        reader.text("the standard input", io::stdin(), 0)?;
     }
     for flag in flags(words).map_err(|problem| format!("{COMMAND_LINE}: {problem}"))? {
         reader.add(COMMAND_LINE.to_owned(), flag, 0)?;
     }
     Ok(reader.directives)
+}
+
+/// The directives of a file that may be from another machine, and the wildcards that match no file.
+/// Relative includes begin at its folder, and each `dir` stays as it is written.
+pub(super) fn read_copy(path: &Path) -> Result<(Vec<Directive>, Vec<String>), String> {
+    let mut reader = Reader { dir: path.with_file_name(""), ..Reader::default() };
+    reader.file(path, 0)?;
+    Ok((reader.directives, reader.unmatched))
 }
 
 /// The words of a line. The rules are those of inline commands: a quote may begin within a word,
@@ -99,27 +106,44 @@ fn flags(words: &[OsString]) -> Result<Vec<Vec<String>>, &'static str> {
     Ok(flags)
 }
 
+#[derive(Default)]
 struct Reader {
-    /// Redis changes its directory at each `dir`, so later relative paths begin there.
+    /// Relative paths begin here.
     dir: PathBuf,
+    /// Whether each `dir` changes that directory, as it does in Redis.
+    enters_dirs: bool,
     directives: Vec<Directive>,
+    unmatched: Vec<String>,
 }
 
 impl Reader {
-    fn file(&mut self, path: &Path, depth: usize) -> Result<(), String> {
-        let name = path.to_str().ok_or("the name of a file is not UTF-8")?;
-        let paths = included(&self.dir.join("file"), name).map_err(|it| format!("{name}: {it}"))?;
-        for path in paths {
-            let place = path.display().to_string();
-            let bytes = fs::read(&path).map_err(|error| format!("cannot open {place}: {error}"))?;
-            self.text(&place, &bytes, depth)?;
+    /// Reads the files of a name, which may have wildcards, in the order of Redis.
+    fn files(&mut self, name: &str, depth: usize) -> Result<(), String> {
+        if !name.contains(['*', '?', '[']) {
+            return self.file(&self.dir.join(name), depth);
+        }
+        let pattern = Path::new(&Pattern::escape(&self.dir.to_string_lossy())).join(name);
+        let options = MatchOptions { require_literal_leading_dot: true, ..MatchOptions::new() };
+        let found = glob_with(&pattern.to_string_lossy(), options);
+        let mut found = found.map_err(|error| format!("{name}: {}", error.msg))?.peekable();
+        if found.peek().is_none() {
+            self.unmatched.push(name.to_owned());
+        }
+        for path in found {
+            self.file(&path.map_err(|error| format!("{name}: {error}"))?, depth)?;
         }
         Ok(())
     }
 
+    fn file(&mut self, path: &Path, depth: usize) -> Result<(), String> {
+        let place = path.display().to_string();
+        let file = File::open(path).map_err(|error| format!("cannot open {place}: {error}"))?;
+        self.text(&place, file, depth)
+    }
+
     /// Comments may have any encoding.
-    fn text(&mut self, source: &str, bytes: &[u8], depth: usize) -> Result<(), String> {
-        let text = unicode::decode(bytes).map_err(|error| format!("{source}: {error}"))?;
+    fn text(&mut self, source: &str, input: impl Read, depth: usize) -> Result<(), String> {
+        let text = unicode::read_bytes(input).map_err(|error| format!("{source}: {error}"))?;
         let lines = text
             .split(|byte| *byte == b'\n')
             .flat_map(|line| line.strip_suffix(b"\r").unwrap_or(line).split(|byte| *byte == b'\r'));
@@ -141,8 +165,8 @@ impl Reader {
             ("include", [_]) if depth == MOST_DEPTH => {
                 return Err(format!("{place}: the files include each other"));
             }
-            ("include", [path]) => return self.file(Path::new(path), depth + 1),
-            ("dir", [path]) => {
+            ("include", [path]) => return self.files(path, depth + 1),
+            ("dir", [path]) if self.enters_dirs => {
                 let found = fs::canonicalize(self.dir.join(&*path));
                 self.dir = found.map_err(|error| format!("{place}: dir {path}: {error}"))?;
                 *path = text_of(self.dir.as_os_str().as_bytes())?;
