@@ -56,16 +56,8 @@ pub struct Gossip {
 
 impl Gossip {
     /// Runs until `leave` is ready. Then it announces that this node leaves.
-    pub async fn run(self, leave: oneshot::Receiver<()>) {
-        self.run_recorded(leave, Recorder::default()).await;
-    }
-
-    /// Like [`Gossip::run`], with a recorder that has the start of the protocol.
-    pub(crate) async fn run_recorded(
-        mut self,
-        mut leave: oneshot::Receiver<()>,
-        mut recorder: Recorder,
-    ) {
+    /// The recorder has the start of the protocol.
+    pub(crate) async fn run(mut self, mut leave: oneshot::Receiver<()>, mut recorder: Recorder) {
         let mut clock = Clock::new();
         let mut out = ClusterOutputs::default();
         let mut buffer = vec![0; DATAGRAM_BYTES];

@@ -21,7 +21,6 @@ pub const UNNAMED: &str = "leaves out search indexes with unreadable names";
 
 /// One search index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Index {
     /// Its name.
     pub name: Vec<u8>,

@@ -24,7 +24,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::cluster::{Cluster, ClusterConfig};
-use driftless_core::config::Timing;
 use driftless_core::rng::Seed;
 use driftless_recording::{Entry, MembershipStart, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -40,7 +39,7 @@ use crate::net::{self, BoundPort, Datagrams};
 use crate::recording::Recording;
 use crate::runtime_settings::RuntimeSettings;
 use crate::saves::Saver;
-use crate::settings::{ExtraFlags, Extras, Settings};
+use crate::settings::Settings;
 use crate::status::NodeStatus;
 use crate::tls::Tls;
 
@@ -54,60 +53,20 @@ pub use start::Stage;
 /// How long gossip may take to announce that this node leaves.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Runs a node until `stop` is ready or an error ends it. Calls `ready` once the node serves.
+/// Runs a node until `stop` is ready or an error ends it, and reports each stage of the start.
+/// `waited` has its ports, if it has waited in [`settle()`].
 pub async fn run(
-    settings: Settings,
-    disks: impl Disks,
-    stop: impl Future<Output = io::Result<()>>,
-    ready: impl FnOnce(&Settings, &Recovered),
-) -> Result<(), NodeError> {
-    let mut ready = Some(ready);
-    run_reporting(settings, disks, stop, move |stage, settings, recovered| {
-        if let Some(ready) = ready.take_if(|_| stage == Stage::Serving) {
-            ready(settings, recovered);
-        }
-    })
-    .await
-}
-
-/// Like [`run`], but reports each stage of the start.
-pub async fn run_reporting(
-    settings: Settings,
-    disks: impl Disks,
-    stop: impl Future<Output = io::Result<()>>,
-    report: impl FnMut(Stage, &Settings, &Recovered),
-) -> Result<(), NodeError> {
-    // Checked settings do not tell what was given.
-    let has_bound = settings.timing.max_staleness != Timing::default().max_staleness;
-    let extra = ExtraFlags { cluster_stale_reads: Some(has_bound), ..ExtraFlags::default() };
-    run_with(settings, Extras::check(&extra)?, disks, stop, report).await
-}
-
-/// Like [`run_reporting`], with further settings.
-pub async fn run_with(
-    settings: Settings,
-    extras: Extras,
-    disks: impl Disks,
-    stop: impl Future<Output = io::Result<()>>,
-    report: impl FnMut(Stage, &Settings, &Recovered),
-) -> Result<(), NodeError> {
-    run_after(None, settings, extras, disks, stop, report).await
-}
-
-/// Like [`run_with`], at the ports where the node has waited in [`settle()`].
-pub async fn run_after(
     waited: Option<Waited>,
     mut settings: Settings,
-    extras: Extras,
     mut disks: impl Disks,
     stop: impl Future<Output = io::Result<()>>,
     mut report: impl FnMut(Stage, &Settings, &Recovered),
 ) -> Result<(), NodeError> {
     let mut stop = pin!(stop);
     reserve_files(&settings);
-    let tls = Tls::with(&settings, &extras)?;
+    let tls = Tls::new(&settings)?;
     net::spawn(tls.clone().reload_on_change());
-    check_effects(&settings, &extras)?;
+    check_effects(&settings)?;
     let found = disks.peek()?;
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
     settings.membership.joined |= !disks.addresses().is_empty();
@@ -115,10 +74,10 @@ pub async fn run_after(
     let has_cofounders = settings.shared.total_nodes > 1;
     settings.membership.joined |= disks.was_founded() && has_cofounders && !settings.accept_loss;
     secrets::check(&settings)?;
-    let (ports, guests) = Waited::take_ports(waited, &settings, &extras).await?;
+    let (ports, guests) = Waited::take_ports(waited, &settings).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
-    let node = Node::new(settings, extras, found, tls, addresses.clone(), fatal);
+    let node = Node::new(settings, found, tls, addresses.clone(), fatal);
     if disks.was_founded() && !node.settings.accept_loss {
         node.links.recall_past();
     }
@@ -207,8 +166,8 @@ pub async fn unless_stopped<T>(
     }
 }
 
-fn check_effects(settings: &Settings, extras: &Extras) -> Result<(), NodeError> {
-    for warning in settings.check_effects(extras)? {
+fn check_effects(settings: &Settings) -> Result<(), NodeError> {
+    for warning in settings.check_effects()? {
         tracing::warn!("{warning}");
     }
     Ok(())
@@ -232,7 +191,6 @@ fn check(failed: &mut mpsc::Receiver<NodeError>) -> Result<(), NodeError> {
 #[derive(Clone)]
 struct Node {
     settings: Settings,
-    extras: Extras,
     inboxes: Vec<Arc<Inbox>>,
     links: Arc<Links>,
     tls: Arc<Tls>,
@@ -245,7 +203,6 @@ struct Node {
 impl Node {
     fn new(
         settings: Settings,
-        extras: Extras,
         found: Found,
         tls: Arc<Tls>,
         addresses: watch::Receiver<Addresses>,
@@ -256,7 +213,7 @@ impl Node {
         let placement = placement(&settings.shared);
         let ring = first_ring(&settings, &placement);
         let status = Arc::new(NodeStatus::new(settings.node, ring, engines));
-        if let Some(zone) = settings.machine_zone(&extras) {
+        if let Some(zone) = settings.machine_zone() {
             status.machine_zone.set(zone);
         }
         let links = Links::new(
@@ -268,13 +225,13 @@ impl Node {
             tls.clone(),
             status.clone(),
         );
-        links.traffic.allow_compression(extras.compress_links);
+        links.traffic.allow_compression(settings.own.compress_links);
         let runtime_settings = Arc::new(RuntimeSettings::new(&settings));
-        runtime_settings.memory.limit_clients(extras.maxmemory_clients.0);
-        if let Some(token) = &extras.accepted_metrics_token {
+        runtime_settings.memory.limit_clients(settings.own.maxmemory_clients.0);
+        if let Some(token) = &settings.own.accepted_metrics_token {
             runtime_settings.accepted_metrics_token.get_or_init(|| token.clone());
         }
-        Self { settings, extras, inboxes, links, tls, status, runtime_settings, fatal }
+        Self { settings, inboxes, links, tls, status, runtime_settings, fatal }
     }
 
     fn accept_nodes(&self, port: BoundPort) -> Result<(), NodeError> {
@@ -290,7 +247,7 @@ impl Node {
         kept: impl Iterator<Item = SocketAddr>,
         directory: Found,
     ) -> Result<(ClusterConfig, Vec<SocketAddr>), NodeError> {
-        let mut cluster = config::cluster(&self.settings, &self.extras).await;
+        let mut cluster = config::cluster(&self.settings).await;
         match self.settings.check_reachable_from(&cluster.seeds) {
             Err(error) if directory.used => tracing::warn!("{error}"),
             checked => checked?,
@@ -305,8 +262,9 @@ impl Node {
 
     /// Tells the disks which removed files to keep.
     fn retain(&self, disks: &mut impl Disks) {
-        let [period, after_flush] = [self.extras.retention_s, self.extras.flush_retention_s]
-            .map(|seconds| Duration::from_secs(seconds.into()));
+        let [period, after_flush] =
+            [self.settings.own.retention_s, self.settings.own.flush_retention_s]
+                .map(|seconds| Duration::from_secs(seconds.into()));
         disks.retain_for(period, self.runtime_settings.capacities.disk(u64::MAX));
         let retention = disks.retain_after_flush(after_flush);
         self.runtime_settings.retention.set(retention).expect("no engine or door has started");
@@ -317,7 +275,7 @@ impl Node {
         if disks.had_backups() {
             self.status.drift.note_backups();
         }
-        if let Err(error) = disks.remember(Keeping::of(&self.settings, &self.extras)) {
+        if let Err(error) = disks.remember(Keeping::of(&self.settings.own)) {
             tracing::warn!(%error, "cannot store retention-s and backup-keep for the next start");
         }
     }
@@ -367,8 +325,7 @@ impl Node {
     /// The task that writes backups, if the node has a folder for them.
     fn saver(&self) -> Option<Saver> {
         let folder = self.settings.own.backup_dir.as_ref()?;
-        let saver = Saver::new(folder, &self.settings, self.inboxes.clone(), self.status.clone());
-        Some(saver.with(&self.extras))
+        Some(Saver::new(folder, &self.settings, self.inboxes.clone(), self.status.clone()))
     }
 
     /// Writes the first line of the log.
@@ -418,7 +375,7 @@ impl Node {
             found,
         };
         let (leave, left) = oneshot::channel();
-        let task = net::spawn(gossip.run_recorded(left, recorder));
+        let task = net::spawn(gossip.run(left, recorder));
         self.links.serve();
         self.links.keep_probing(silent, tell.clone());
         self.links.keep_looking_up(&self.settings.own.peers, tell.clone());

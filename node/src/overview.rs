@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The reply of `GET /status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Report {
     /// The nodes and their problems.
     #[serde(flatten)]
@@ -36,7 +35,6 @@ pub struct Report {
 
 /// A search index, over the replicas of a node or of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct IndexFacts {
     /// Its name. One with control characters, a backslash or invalid UTF-8 has escapes like `\xff`.
     pub name: String,
@@ -54,7 +52,6 @@ pub struct IndexFacts {
 
 /// A `FLUSHALL` or `FLUSHDB` that a client has sent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FlushFacts {
     /// The Unix time at which it arrived, in milliseconds.
     pub at_ms: u64,
@@ -72,7 +69,6 @@ pub struct FlushFacts {
 
 /// The role, the disk space, the history and the progress of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct NodeDetails {
     /// Its number.
     pub node: u32,
@@ -107,7 +103,6 @@ pub struct NodeDetails {
 
 /// The verdict of a node on whether it can stand in for another one that stops.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CatchUpFacts {
     /// Whether it counts for each majority that it belongs to, and its eventual replicas are
     /// filled.
@@ -133,7 +128,6 @@ pub struct CatchUpFacts {
 
 /// How leaders feed a follower that is behind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FeedFacts {
     /// Partitions of which it gets a full copy.
     pub copies: u64,

@@ -41,21 +41,6 @@ pub enum Error {
     /// watch from now on.
     #[error("the cluster has dropped these changes: {0}")]
     Compacted(String),
-    /// The former name of [`Error::Partial`]. No call returns it.
-    #[deprecated = "no call returns it: match `Error::Partial`"]
-    #[error("{deleted} keys were deleted; of {} others: {why}", rest.len())]
-    Partly {
-        /// Number of deleted keys.
-        deleted: u64,
-        /// The keys that failed.
-        rest: Vec<Vec<u8>>,
-        /// The error of the failed keys.
-        why: Box<Error>,
-    },
-    /// The former name of [`Error::Compacted`].
-    #[deprecated = "only a watch of `watch_after` returns it: match `Error::Compacted`"]
-    #[error("the cluster has dropped these changes: {0}")]
-    Forgotten(String),
 }
 
 /// A failed connection.

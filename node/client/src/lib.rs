@@ -61,7 +61,6 @@ mod batch;
 mod builder;
 mod call;
 mod client;
-mod compat;
 mod error;
 mod link;
 mod map;
@@ -75,8 +74,6 @@ mod watch;
 pub use batch::{Batch, Outcome};
 pub use builder::{Builder, Retry};
 pub use client::Client;
-#[expect(deprecated, reason = "programs for earlier releases use them")]
-pub use compat::{Places, What};
 pub use error::Error;
 pub use resume::ResumePoint;
 pub use scan::Keys;

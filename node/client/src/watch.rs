@@ -34,9 +34,6 @@ pub struct Change {
     pub key: Vec<u8>,
     /// The kind of change.
     pub kind: ChangeKind,
-    /// A copy of `kind`, under its former name.
-    #[deprecated = "use `kind`"]
-    pub what: ChangeKind,
     /// The partition of the key.
     pub partition: u32,
     /// The log index of the write. All changes of one write have the same index.
@@ -132,11 +129,6 @@ impl Watch {
     /// change.
     pub fn resume_point(&self) -> ResumePoint {
         self.point.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub(crate) fn map_errors(self, map: fn(Error) -> Error) -> Self {
-        let changes = self.changes.map(move |change| change.map_err(map));
-        Self { changes: Box::pin(changes), point: self.point }
     }
 }
 
@@ -276,9 +268,6 @@ impl Change {
                 return Err(Error::Refused(why));
             }
         };
-        let partition = change.partition;
-        let index = change.index;
-        #[expect(deprecated, reason = "programs for earlier releases read it")]
-        Ok(Self { key: change.key, what: kind.clone(), kind, partition, index })
+        Ok(Self { key: change.key, kind, partition: change.partition, index: change.index })
     }
 }

@@ -7,26 +7,24 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use driftless::NodeError;
-use driftless::settings::{ExtraFlags, Extras, Flags, Row, Settings, all_rows};
+use driftless::settings::{Flags, ROWS, Row, Settings};
 use driftless::tls::Tls;
 
 /// Checks the settings of a file as a node would, and prints every setting with its value.
 pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
     let flags = Flags { config: Some(file.to_owned()), ..Flags::default() };
-    let (flags, extra) = flags.with_file_and(ExtraFlags::default())?;
-    let extras = Extras::check(&extra)?;
-    let flags = flags.with_address_of_name(&extras)?.with_recipe()?.with_first_port(&extras)?;
-    print(&Settings::check(&flags)?, &extras)
+    let flags = flags.with_file()?.with_address_of_name()?.with_recipe()?.with_first_port()?;
+    print(&Settings::check(&flags)?)
 }
 
 /// Checks settings as a node would, and prints each with its value.
-pub(super) fn print(settings: &Settings, extras: &Extras) -> Result<(), NodeError> {
-    Tls::with(settings, extras)?;
-    settings.sentinel_at(extras)?;
-    for warning in settings.check_effects(extras)? {
+pub(super) fn print(settings: &Settings) -> Result<(), NodeError> {
+    Tls::new(settings)?;
+    settings.sentinel_at()?;
+    for warning in settings.check_effects()? {
         eprintln!("driftless: {warning}");
     }
-    say!("{}\n{}", settings.describe(), extras.describe());
+    say!("{}", settings.describe());
     Ok(())
 }
 
@@ -55,7 +53,7 @@ pub(super) fn node_number(text: &str) -> Result<u32, &'static str> {
 /// Prints the table of all settings. The key in a file is the name of the flag without dashes.
 pub(crate) fn list() {
     say!("| flag | variable | default | range | meaning |\n|-|-|-|-|-|");
-    for row in all_rows() {
+    for row in ROWS.iter() {
         say!("{}", line(row));
     }
 }

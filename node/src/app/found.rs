@@ -1,7 +1,7 @@
 //! `driftless found`: begins a cluster whose founders have `--founding explicit`.
 
 use driftless::link;
-use driftless::settings::{ExtraFlags, Extras, Flags, find};
+use driftless::settings::{Flags, find};
 
 use super::Failure;
 use super::own_node::Given;
@@ -28,24 +28,21 @@ pub(crate) struct Found {
 struct Node {
     #[command(flatten)]
     flags: Box<Flags>,
-    #[command(flatten)]
-    extra: ExtraFlags,
 }
 
 pub(super) fn run(Found { addresses, node }: Found) -> Result<(), Failure> {
-    let given = Given::new(*node.flags, node.extra);
+    let given = Given::new(*node.flags);
     // The secrets of this machine's node are not for founders that the user has named.
     let given = if addresses.is_empty() { given.or_installed() } else { given };
-    let (flags, extra) = given.flags.with_file_and(given.extra)?;
-    let extras = Extras::check(&extra)?;
-    let flags = flags.with_address_of_name(&extras)?.with_recipe()?.with_first_port(&extras)?;
+    let flags =
+        given.flags.with_file()?.with_address_of_name()?.with_recipe()?.with_first_port()?;
     let listed = find("peers").plain(&addresses.join(" "))?;
     let addresses: Vec<_> = listed.split_terminator(',').map(str::to_owned).collect();
     if let Some(wrong) = addresses.iter().find(|it| !has_port(it)) {
         return Err(format!("{wrong:?} is not HOST:PORT").into());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let outcome = runtime.block_on(link::found(&flags, &extras, addresses));
+    let outcome = runtime.block_on(link::found(&flags, addresses));
     // The lookup of a name may hang.
     runtime.shutdown_background();
     say!("{}", outcome?);

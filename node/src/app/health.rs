@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use driftless::settings::{ExtraFlags, Flags};
+use driftless::settings::Flags;
 
 use super::Failure;
 use super::http::{Access, NO_HTTP_PORT, http_port, http_port_in, is_denial};
@@ -39,14 +39,12 @@ pub(crate) struct Health {
 struct Node {
     #[command(flatten)]
     flags: Box<Flags>,
-    #[command(flatten)]
-    extra: ExtraFlags,
 }
 
 /// Sends PING to the node, and asks one of its probes. Neither needs a login, so the verdict does
 /// not depend on the users.
 pub(super) fn check(Health { caught_up, after_catch_up, node }: Health) -> Result<(), Failure> {
-    let node = OwnNode::of(Given::new(*node.flags, node.extra).or_installed())?;
+    let node = OwnNode::of(Given::new(*node.flags).or_installed())?;
     let Named { mut addresses, secure, .. } = node.named();
     let Address { host, port } = addresses.remove(0);
     let usual = node.usual_ports();

@@ -16,7 +16,7 @@ pub(super) fn print(program: clap::Command, topic: &[String]) -> Result<(), Fail
         program.get_matches_from([&["driftless"], &topic[..], &["--help"]].concat());
         return Ok(());
     }
-    let setting = || settings::all_rows().find(|row| topic == [row.name]).map(of_setting);
+    let setting = || settings::ROWS.iter().find(|row| topic == [row.name]).map(of_setting);
     let text = of_commands(&topic).ok().or_else(setting).ok_or_else(|| {
         let topic = topic.join(" ");
         let hint = "`help ring set` lists those of the ring";

@@ -71,7 +71,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use driftless::disk::{self, Claim, Keeping};
 use driftless::link::{Newcomer, Reason};
 use driftless::node::{Recovered, Settled, Stage};
-use driftless::settings::{ExtraFlags, Extras, Flags, Recipe, RingSummary, Settings, find};
+use driftless::settings::{Flags, Recipe, RingSummary, Settings, find};
 use driftless::{NodeError, log, node, offline};
 use driftless_core::Keyspace;
 use driftless_core::config::Bug;
@@ -92,8 +92,6 @@ enum Command {
     Serve {
         #[command(flatten)]
         flags: Box<Flags>,
-        #[command(flatten)]
-        extra: ExtraFlags,
         /// The same as --recipe sharded --node-num NODE
         #[arg(value_name = "NODE", conflicts_with = "node-num", value_parser = config::node_number)]
         shard: Option<u32>,
@@ -245,11 +243,11 @@ pub(crate) fn main() -> ExitCode {
         }
     }
     let outcome = match command {
-        Command::Serve { flags, extra, shard, shard_port, check, interactive, accept_loss } => {
+        Command::Serve { flags, shard, shard_port, check, interactive, accept_loss } => {
             let recipe = shard.map(|_| Recipe::Sharded);
             let short =
                 Flags { recipe, node_num: shard, lines_port: shard_port, ..Flags::default() };
-            serve(flags.or(short), extra, check, interactive, accept_loss).map_err(Failure::from)
+            serve(flags.or(short), check, interactive, accept_loss).map_err(Failure::from)
         }
         Command::RedisServer { words } => return redis_server::run(&words),
         Command::Config { command: ConfigCommand::Check { file } } => {
@@ -288,20 +286,12 @@ pub(crate) fn main() -> ExitCode {
     if last_words.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn serve(
-    flags: Flags,
-    extra: ExtraFlags,
-    check: bool,
-    interactive: bool,
-    accept_loss: bool,
-) -> Result<(), NodeError> {
-    let (flags, extra) = flags.with_file_and(extra)?;
-    let mut extras = Extras::check(&extra)?;
-    let flags = flags.with_address_of_name(&extras)?.with_recipe()?;
+fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Result<(), NodeError> {
+    let flags = flags.with_file()?.with_address_of_name()?.with_recipe()?;
     let given_node = flags.node_num;
     let flags = if interactive { ask(flags).map_err(NodeError::system("asking"))? } else { flags };
     let answered_node = flags.node_num.filter(|node| Some(*node) != given_node);
-    let mut flags = flags.with_first_port(&extras)?;
+    let mut flags = flags.with_first_port()?;
     refuse_beside_cluster(&flags)?;
     redis_server::refuse_incomplete(&flags.data_dir())?;
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
@@ -312,11 +302,11 @@ fn serve(
     }
     let mut kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
     if let Some((flags, _)) = &mut kept {
-        extras = Keeping::read(&flags.data_dir())?.complete(flags, extra)?;
+        Keeping::read(&flags.data_dir())?.complete(flags);
     }
     if check {
         let kept = kept.map(|(flags, _)| Settings::check_founded(&flags));
-        return config::print(&kept.unwrap_or_else(|| Settings::check(&flags))?, &extras);
+        return config::print(&kept.unwrap_or_else(|| Settings::check(&flags))?);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(NodeError::system("starting"))?;
@@ -327,10 +317,10 @@ fn serve(
         set_up(&settings)?;
         Settled { settings, joined: None, waited: None }
     } else {
-        let newcomer = Newcomer::with(&flags, &extras)?;
+        let newcomer = Newcomer::new(&flags)?;
         set_up(&newcomer.settings)?;
         let listens = |reason: &Reason| announce_wait(&newcomer.settings, reason);
-        let settling = node::settle(&newcomer, &extras, accept_loss, listens);
+        let settling = node::settle(&newcomer, accept_loss, listens);
         let Some(settled) = runtime.block_on(node::unless_stopped(&mut stop, settling))? else {
             return Ok(());
         };
@@ -351,7 +341,7 @@ fn serve(
         Stage::Waiting(obstacle) => announce_need(settings, recovered.ring.last_node, &obstacle),
         Stage::Serving => announce(settings, recovered),
     };
-    let ended = runtime.block_on(node::run_after(waited, settings, extras, claim, stop, report));
+    let ended = runtime.block_on(node::run(waited, settings, claim, stop, report));
     drop(context);
     // The lookup of a peer's name may hang.
     runtime.shutdown_background();

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::{env, io};
 
-use driftless::settings::{ExtraFlags, Extras, Flags, PortLayout};
+use driftless::settings::{Flags, PortLayout};
 use driftless::{NodeError, disk, unicode};
 
 use super::arguments::{prefixed, variable_in_use};
@@ -22,11 +22,12 @@ const INSTALLED: &str = "/etc/driftless/driftless.env";
 const INSTALLED_DATA: &str = "/var/lib/driftless";
 
 /// The settings that tell one node from another.
-const PLACING: [&str; 12] = [
+const PLACING: [&str; 13] = [
     "config",
     "bind",
     "advertise",
     "port",
+    "first-port",
     "http-port",
     "gossip-port",
     "node-num",
@@ -41,7 +42,6 @@ const PLACING: [&str; 12] = [
 #[derive(Debug)]
 pub(super) struct Given {
     pub(super) flags: Flags,
-    pub(super) extra: ExtraFlags,
     /// Whether those of the service have completed them.
     is_installed: bool,
 }
@@ -50,13 +50,12 @@ pub(super) struct Given {
 #[derive(Debug)]
 pub(super) struct OwnNode {
     pub(super) flags: Flags,
-    extras: Extras,
     is_installed: bool,
 }
 
 impl Given {
-    pub(super) fn new(flags: Flags, extra: ExtraFlags) -> Self {
-        Self { flags, extra, is_installed: false }
+    pub(super) fn new(flags: Flags) -> Self {
+        Self { flags, is_installed: false }
     }
 
     /// Adds the settings of the service, unless these name a node. If those cannot be read, it
@@ -77,7 +76,7 @@ impl Given {
 
     fn names_a_node(&self) -> bool {
         let is_given = |name: &&str| self.flags.given(name).is_some();
-        PLACING.iter().any(is_given) || self.extra.first_port.is_some()
+        PLACING.iter().any(is_given)
     }
 
     fn installed_in(&self, path: &Path) -> Result<Option<Self>, String> {
@@ -94,22 +93,18 @@ impl Given {
             Err(error) => return Err(format!("{file}: {error}")),
         };
         let value = |name: &str| variables.get(&prefixed(name)).or(variables.get(name)).cloned();
-        let (mut flags, extra) =
+        let mut flags =
             Flags::from_variables(value).map_err(|problem| format!("{file}: {problem}"))?;
         flags.data_dir.get_or_insert_with(|| INSTALLED_DATA.into());
-        Ok(Some(Self {
-            flags: self.flags.clone().or(flags),
-            extra: self.extra.clone().or(extra),
-            is_installed: true,
-        }))
+        Ok(Some(Self { flags: self.flags.clone().or(flags), is_installed: true }))
     }
 }
 
 impl OwnNode {
     /// The node of the variables, or else that of the service.
     pub(super) fn find() -> Result<Option<Self>, String> {
-        let (flags, extra) = Flags::from_variables(|name| env::var(variable_in_use(name)?).ok())?;
-        let given = Given::new(flags, extra);
+        let flags = Flags::from_variables(|name| env::var(variable_in_use(name)?).ok())?;
+        let given = Given::new(flags);
         let given = match given.installed_in(Path::new(INSTALLED))? {
             Some(all) => all,
             None if given.names_a_node() => given,
@@ -118,10 +113,8 @@ impl OwnNode {
         Self::of(given).map(Some).map_err(|error| error.to_string())
     }
 
-    pub(super) fn of(Given { flags, extra, is_installed }: Given) -> Result<Self, NodeError> {
-        let (flags, extra) = flags.with_file_and(extra)?;
-        let extras = Extras::check(&extra)?;
-        let mut flags = flags.with_recipe()?.with_first_port(&extras)?;
+    pub(super) fn of(Given { flags, is_installed }: Given) -> Result<Self, NodeError> {
+        let mut flags = flags.with_file()?.with_recipe()?.with_first_port()?;
         // A node that has joined keeps its number, and so its ports, in its directory.
         if flags.asks_for_number()
             && flags.data_dir.is_some()
@@ -129,7 +122,7 @@ impl OwnNode {
         {
             flags.node_num = kept.node_num;
         }
-        Ok(Self { flags, extras, is_installed })
+        Ok(Self { flags, is_installed })
     }
 
     /// The ports that it has unless its settings name others.
@@ -143,7 +136,7 @@ impl OwnNode {
         let port = self.flags.port.unwrap_or(self.usual_ports().redis);
         let password = self.flags.password.clone().filter(|it| !it.is_empty());
         Named {
-            secure: Secure::of_own_node(&self.flags, &self.extras, &host),
+            secure: Secure::of_own_node(&self.flags, &host),
             addresses: vec![Address { host, port }],
             login: Login { user: None, password }.with_owner(),
             keyspace: None,
@@ -287,8 +280,7 @@ mod tests {
         let variables = folder.join("variables");
         let settings = folder.join("settings");
         let found = |flags: Flags| {
-            let given =
-                Given::new(flags, ExtraFlags::default()).installed_in(&variables).unwrap()?;
+            let given = Given::new(flags).installed_in(&variables).unwrap()?;
             let Named { addresses, login, .. } = OwnNode::of(given).unwrap().named();
             Some(format!("{} {}", addresses[0], login.password.unwrap_or_default()))
         };

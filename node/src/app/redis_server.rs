@@ -116,7 +116,7 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
         Folder::refuse_renamed(&files)?;
     }
     let data_dir = folder.as_ref().map_or_else(|| Folder::usual_path(&files), Folder::path);
-    let (settings, extras) = settings::of(&config, &users, data_dir, folder.is_some()).await?;
+    let settings = settings::of(&config, &users, data_dir, folder.is_some()).await?;
     // A second server with the same line is refused by now, and has left these two files alone.
     let _socket_file = SocketFile::bind(&config, &mut listeners)?;
     let (sockets, kinds) = listeners.finish()?;
@@ -129,16 +129,14 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
         let storage = Storage::Volatile(scratch.clone(), Box::new(settings.clone()));
         let host = Arc::new(RedisHost::new(config, users, files, storage, kinds));
         let stop = host.await_signal(signal);
-        let ended =
-            Box::pin(standalone::run(settings, extras, scratch, sockets, host.clone(), stop)).await;
+        let ended = Box::pin(standalone::run(settings, scratch, sockets, host.clone(), stop)).await;
         return ended.map_err(settings::by_directive);
     };
     let host =
         Arc::new(RedisHost::new(config, users, files, Storage::Durable(Box::new(folder)), kinds));
     let claim = Claim::new(&settings).with_any_engines(offline::set_engines);
     let stop = host.await_signal(signal);
-    let ended =
-        Box::pin(standalone::run(settings, extras, claim, sockets, host.clone(), stop)).await;
+    let ended = Box::pin(standalone::run(settings, claim, sockets, host.clone(), stop)).await;
     host.close();
     ended.map_err(|error| host.explain(error))
 }

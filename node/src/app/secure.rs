@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use driftless::NodeError;
-use driftless::settings::{ClientCertificates, Extras, Flags};
+use driftless::settings::{ClientCertificates, Flags};
 use driftless::tls::{Check, Pem, TOOL_PROTOCOL, to_checked_server, with_remedy};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
@@ -183,7 +183,7 @@ impl Secure {
     /// For the node at `host`, on this machine, that has these settings. Its certificate need not
     /// be valid for a local address, and `tls-ca` need not have signed it. Other nodes are checked.
     /// The node outlasts unusable files, so they count only if it asks for a client certificate.
-    pub(super) fn of_own_node(flags: &Flags, extras: &Extras, host: &str) -> Self {
+    pub(super) fn of_own_node(flags: &Flags, host: &str) -> Self {
         if flags.tls_doors != Some(true) {
             return Self::default();
         }
@@ -194,7 +194,7 @@ impl Secure {
             cacert: pem(&flags.tls_ca),
             cert: pem(&flags.tls_cert),
             key: pem(&flags.tls_key),
-            any_name: is_signed && extras.tls_node_names.is_empty(),
+            any_name: is_signed && flags.tls_node_names.as_ref().is_none_or(Vec::is_empty),
             own_host: Some(host.to_owned()),
             ..Self::default()
         };

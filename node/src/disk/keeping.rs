@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::claim::replace;
 use super::with_advice;
 use crate::error::NodeError;
-use crate::settings::{ExtraFlags, Extras, Flags, Settings, find};
+use crate::settings::{Flags, Own, find};
 
 pub(super) const KEEPING: &str = "keeping.toml";
 
@@ -42,13 +42,12 @@ impl Keeping {
     }
 
     /// Gives these values to the settings that are not given.
-    pub fn complete(self, flags: &mut Flags, mut extra: ExtraFlags) -> Result<Extras, NodeError> {
+    pub fn complete(self, flags: &mut Flags) {
         flags.backup_keep = flags.backup_keep.or(self.backup_keep);
-        extra.backup_keep_daily = extra.backup_keep_daily.or(self.backup_keep_daily);
-        let after_flush = self.flush_retention_s.filter(|_| extra.retention_s != Some(0));
-        extra.flush_retention_s = extra.flush_retention_s.or(after_flush);
-        extra.retention_s = extra.retention_s.or(self.retention_s);
-        Extras::check(&extra)
+        flags.backup_keep_daily = flags.backup_keep_daily.or(self.backup_keep_daily);
+        let after_flush = self.flush_retention_s.filter(|_| flags.retention_s != Some(0));
+        flags.flush_retention_s = flags.flush_retention_s.or(after_flush);
+        flags.retention_s = flags.retention_s.or(self.retention_s);
     }
 
     /// The names and values of the settings.
@@ -62,19 +61,15 @@ impl Keeping {
         all.into_iter().filter_map(|(name, value)| Some((name, value?)))
     }
 
-    pub(crate) fn of(settings: &Settings, extras: &Extras) -> Self {
+    pub(crate) fn of(own: &Own) -> Self {
         let chosen = |name, value: u32| (value.to_string() != find(name).default).then_some(value);
-        let keeps_none = extras.retention_s == 0 && extras.flush_retention_s == 0;
+        let keeps_none = own.retention_s == 0 && own.flush_retention_s == 0;
         Self {
-            retention_s: if keeps_none {
-                Some(0)
-            } else {
-                chosen("retention-s", extras.retention_s)
-            },
-            flush_retention_s: chosen("flush-retention-s", extras.flush_retention_s)
+            retention_s: if keeps_none { Some(0) } else { chosen("retention-s", own.retention_s) },
+            flush_retention_s: chosen("flush-retention-s", own.flush_retention_s)
                 .filter(|_| !keeps_none),
-            backup_keep: chosen("backup-keep", settings.own.backup_keep),
-            backup_keep_daily: chosen("backup-keep-daily", extras.backup_keep_daily),
+            backup_keep: chosen("backup-keep", own.backup_keep),
+            backup_keep_daily: chosen("backup-keep-daily", own.backup_keep_daily),
         }
     }
 

@@ -21,7 +21,6 @@ const ATTEMPTS: usize = 100;
 
 /// The files of a node. Each cut to its listed size, they are what a crash could have left.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Listing {
     /// The text of `node.toml`.
     pub identity: String,
@@ -34,7 +33,6 @@ pub struct Listing {
 
 /// A segment or a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Listed {
     /// Its engine. For a former one this is 255, which no engine has.
     pub engine: u8,

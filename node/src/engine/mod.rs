@@ -112,13 +112,8 @@ pub struct EngineParts {
 }
 
 /// Drives an engine until it has to stop or its disk fails.
-pub async fn drive(parts: EngineParts) -> Result<(), NodeError> {
-    let loss = AcceptedLoss::default();
-    Box::pin(drive_recorded(parts, Recorder::default(), loss, IoThreads::default())).await
-}
-
-/// Like [`drive`], with the recorder that has seen the recovery, and with I/O threads.
-pub(crate) async fn drive_recorded(
+/// The recorder has seen its recovery.
+pub(crate) async fn drive(
     parts: EngineParts,
     recorder: Recorder,
     mut loss: AcceptedLoss,

@@ -29,9 +29,7 @@ use super::screen::is_veiled;
 use super::{Admission, Guard, Hello, HelloError, membership};
 use crate::error::NodeError;
 use crate::net::Stream;
-use crate::settings::{
-    EventualKeyspaces, ExtraFlags, Extras, Flags, RingSummary, Settings, Shared,
-};
+use crate::settings::{EventualKeyspaces, Flags, RingSummary, Settings, Shared};
 use crate::tls::Tls;
 
 /// Pause before the peers are asked again.
@@ -77,18 +75,13 @@ pub struct Newcomer {
 impl Newcomer {
     /// Checks the flags, as far as they do not depend on the cluster.
     pub fn new(flags: &Flags) -> Result<Self, NodeError> {
-        Self::with(flags, &Extras::check(&ExtraFlags::default())?)
-    }
-
-    /// Like [`Newcomer::new`], with further settings.
-    pub fn with(flags: &Flags, extras: &Extras) -> Result<Self, NodeError> {
         let settings = settings_to_ask(flags)?;
         let mut config = config_of(&settings);
-        config.founding = extras.founding;
+        config.founding = settings.own.founding;
         let search = Search::new(config, given(flags, &settings), driftless_core::Instant(0));
         Ok(Self {
             flags: flags.clone(),
-            tls: Tls::with(&settings, extras)?,
+            tls: Tls::new(&settings)?,
             // Clusters of release 0.1 have a password too, but prove nothing.
             guard: Guard::new(&settings, settings.own.cluster_secret.is_some()),
             settings,

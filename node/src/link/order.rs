@@ -15,18 +15,14 @@ use super::greeting::time_since;
 use super::inquiry::{Asked, Asker};
 use super::join::{ASK_EVERY, hello_of, settings_to_ask};
 use crate::error::NodeError;
-use crate::settings::{Extras, Flags};
+use crate::settings::Flags;
 use crate::tls::Tls;
 
 /// Orders the founding of a cluster, and waits for it. Returns a sentence about the outcome.
 ///
 /// The flags supply the secret and the certificates. Without `addresses`, the order goes to the
 /// node that they describe, and to its peers.
-pub async fn found(
-    flags: &Flags,
-    extras: &Extras,
-    addresses: Vec<String>,
-) -> Result<String, NodeError> {
+pub async fn found(flags: &Flags, addresses: Vec<String>) -> Result<String, NodeError> {
     let settings = settings_to_ask(flags)?;
     let mut addresses = addresses;
     if addresses.is_empty() {
@@ -35,7 +31,7 @@ pub async fn found(
     }
     let asker = Asker {
         guard: &Guard::new(&settings, true),
-        tls: &*Tls::with(&settings, extras)?,
+        tls: &*Tls::new(&settings)?,
         limit: Duration::from_millis(settings.own.connect_timeout_ms),
         peers: &[],
     };

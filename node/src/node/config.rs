@@ -13,7 +13,7 @@ use driftless_core::{EngineId, NodeId, Span};
 use crate::bounds::Bounds;
 use crate::error::NodeError;
 use crate::link::resolve_once;
-use crate::settings::{Extras, Settings, Shared};
+use crate::settings::{Own, Settings, Shared};
 use crate::status::{Announced, DoorPorts, Schedule, TlsUse};
 use crate::{clock, disk, gossip, net};
 
@@ -36,50 +36,43 @@ pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
 }
 
 /// The same for an engine that serves clients. Its start adds the budget.
-pub(super) fn serving(
-    settings: &Settings,
-    extras: &Extras,
-    server: &Server,
-    id: EngineId,
-) -> EngineConfig {
+pub(super) fn serving(settings: &Settings, server: &Server, id: EngineId) -> EngineConfig {
     EngineConfig {
         syncs_overlap: true,
         shares_from: Some(SHARES_FROM),
-        clients: Some(clients(settings, extras)),
-        shortest_lease: Some(Span::millis(extras.shortest_lease_ms)),
+        clients: Some(clients(&settings.own)),
+        shortest_lease: Some(Span::millis(settings.own.shortest_lease_ms)),
         reads_files: true,
-        ordered_keyspaces: extras.ordered_keyspaces,
+        ordered_keyspaces: settings.own.ordered_keyspaces,
         ..engine(settings, server, id)
     }
 }
 
-fn clients(settings: &Settings, extras: &Extras) -> ClientSettings {
-    let own = &settings.own;
+fn clients(own: &Own) -> ClientSettings {
     ClientSettings {
-        memory_bytes: extras.maxmemory_clients.0,
+        memory_bytes: own.maxmemory_clients.0,
         timeout_s: own.client_timeout.into(),
-        ordered_pipelines: extras.ordered_pipelines,
+        ordered_pipelines: own.ordered_pipelines,
         slow_from_us: own.slowlog_log_slower_than.0.into(),
         slow_entries: own.slowlog_max_len.into(),
         spike_from_ms: own.latency_monitor_threshold.into(),
         master_name: own.sentinel_master_name.clone(),
-        sentinel_port: extras.sentinel_port,
-        cluster_pubsub: extras.cluster_pubsub,
-        cluster_stale_reads: extras.cluster_stale_reads,
-        force_maint_notifications: extras.force_maint_notifications,
-        cluster_wide_clients: extras.cluster_wide_clients,
-        withhold_moving: extras.withhold_moving,
+        sentinel_port: own.sentinel_port,
+        cluster_pubsub: own.cluster_pubsub,
+        cluster_stale_reads: own.cluster_stale_reads,
+        force_maint_notifications: own.force_maint_notifications,
+        cluster_wide_clients: own.cluster_wide_clients,
+        withhold_moving: own.withhold_moving,
     }
 }
 
 /// The facts about this process that clients can ask for.
-pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server {
+pub(super) fn server(settings: &Settings, seed: Seed) -> Server {
     let run_id = data_encoding::HEXLOWER.encode(&seed.0[..20]);
     let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
     let mut shown = settings.in_redis_words();
     // Without I/O threads, the engines count as such.
-    let is_shown = |name: &str| name != "io-threads" || extras.io_threads > 0;
-    shown.extend(extras.listed().into_iter().filter(|(name, _)| is_shown(name)));
+    shown.retain(|(name, _)| *name != "io-threads" || settings.own.io_threads > 0);
     shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),
@@ -93,7 +86,7 @@ pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server
 }
 
 /// The configuration of gossip, with the addresses of all peers whose names resolve.
-pub(super) async fn cluster(settings: &Settings, extras: &Extras) -> ClusterConfig {
+pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
     let mut seeds = Vec::new();
     let asked: Vec<_> = settings
         .own
@@ -116,7 +109,7 @@ pub(super) async fn cluster(settings: &Settings, extras: &Extras) -> ClusterConf
         node: settings.node,
         address: settings.advertised,
         fingerprint: settings.shared.fingerprint() ^ settings.membership.origin,
-        about: about(settings, extras),
+        about: about(settings),
         seeds,
         incarnation: clock::wall().0,
         timing: settings.gossip.clone(),
@@ -125,26 +118,26 @@ pub(super) async fn cluster(settings: &Settings, extras: &Extras) -> ClusterConf
 }
 
 /// What this node announces. Its HTTP port is for other nodes too, so that is never mapped.
-fn about(settings: &Settings, extras: &Extras) -> Vec<u8> {
+fn about(settings: &Settings) -> Vec<u8> {
     let DoorPorts { clients, cluster, lines, http, grpc } = door_ports(settings);
-    let inner = [clients, cluster, lines, grpc, extras.sentinel_port];
+    let inner = [clients, cluster, lines, grpc, settings.own.sentinel_port];
     let [clients, cluster, lines, grpc, sentinel] =
-        inner.map(|it| extras.advertise_ports.outer(it));
+        inner.map(|it| settings.own.advertise_ports.outer(it));
     let name = settings.own.node_id.as_deref();
-    let host = extras.advertise_name.as_deref();
+    let host = settings.own.advertise_name.as_deref();
     let about = gossip::about(DoorPorts { clients, cluster, lines, http, grpc }, name, host);
     let about = gossip::with_sentinel_port(about, sentinel);
-    let about = gossip::with_machine_zone(about, settings.machine_zone(extras));
+    let about = gossip::with_machine_zone(about, settings.machine_zone());
     let tls = &settings.tls;
     let tls = TlsUse { doors: tls.doors, clients: tls.clients, nodes: tls.nodes };
-    let words = Announced::words(tls, schedule(settings, extras));
+    let words = Announced::words(tls, schedule(settings));
     words.iter().fold(about, |all, word| gossip::with_word(all, word))
 }
 
-fn schedule(settings: &Settings, extras: &Extras) -> Schedule {
+fn schedule(settings: &Settings) -> Schedule {
     if settings.own.backup_dir.is_some() && settings.own.backup_every_s > 0 {
         Schedule::On
-    } else if extras.allow_no_backups {
+    } else if settings.own.allow_no_backups {
         Schedule::Waived
     } else {
         Schedule::Off
@@ -204,9 +197,9 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
 }
 
 /// This node, as the ring should show it. Gossip decides whether a `machine-zone` stays.
-pub(super) fn member(settings: &Settings, extras: &Extras) -> Member {
+pub(super) fn member(settings: &Settings) -> Member {
     let own = &settings.own;
-    let zone = settings.machine_zone(extras).unwrap_or(&own.zone).to_owned();
+    let zone = settings.machine_zone().unwrap_or(&own.zone).to_owned();
     Member { node: settings.node, zone, weight: own.weight, role: own.role }
 }
 

@@ -20,7 +20,7 @@ use super::{Node, config};
 use crate::backup;
 use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
-use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive_recorded, recover};
+use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive, recover};
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
@@ -62,17 +62,17 @@ impl Node {
         let long_commands =
             LongCommands::start().map_err(NodeError::system("starting a thread"))?;
         let placement = Arc::new(config::placement(&self.settings.shared));
-        let mut server = config::server(&self.settings, &self.extras, seed);
+        let mut server = config::server(&self.settings, seed);
         if let Some(host) = self.runtime_settings.host.get() {
             let shown = host.shown();
             server.settings.retain(|(name, _)| shown.iter().all(|(other, _)| other != name));
             server.settings.extend(shown);
         }
         self.status.run_id.get_or_init(|| server.run_id.clone());
-        self.links.allow_rejoin(self.extras.rejoin);
+        self.links.allow_rejoin(self.settings.own.rejoin);
         let mut io_threads = IoThreads::default();
         let mut threads = Vec::new();
-        for id in 0..self.extras.io_threads {
+        for id in 0..self.settings.own.io_threads {
             let running =
                 net::run_on_thread(format!("io-{id}"), io_threads.add(&self.inboxes).map(Ok))
                     .map_err(NodeError::system("starting a thread"))?;
@@ -83,7 +83,7 @@ impl Node {
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {
                 node: self.clone(),
-                config: config::serving(&self.settings, &self.extras, &server, id),
+                config: config::serving(&self.settings, &server, id),
                 placement: placement.clone(),
                 seed: config::engine_seed(seed, id),
                 port,
@@ -111,7 +111,7 @@ impl Node {
         }
         let ring = RingSummary::of(&self.status.ring());
         let is_blank = ring.epoch == 0 && keys + entries == 0 && !self.settings.membership.joined;
-        if is_blank && self.extras.founding != Founding::Explicit {
+        if is_blank && self.settings.own.founding != Founding::Explicit {
             self.status.start.note_founding();
         }
         Ok((threads, Recovered { keys, entries, took: begun.elapsed(), ring }))
@@ -165,7 +165,7 @@ impl StartingEngine {
     /// Recovers the engine, reports the keys and entries that were read, and drives the engine to
     /// its end.
     async fn run(mut self, recovered: oneshot::Sender<(u64, u64)>) -> Result<(), NodeError> {
-        let Node { settings, extras, inboxes, status, runtime_settings, links, .. } = self.node;
+        let Node { settings, inboxes, status, runtime_settings, links, .. } = self.node;
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
@@ -179,7 +179,7 @@ impl StartingEngine {
         let plan = RecoveryPlan {
             config: self.config,
             placement: &self.placement,
-            me: config::member(&settings, &extras),
+            me: config::member(&settings),
             first: config::first_ring(&settings, &self.placement),
             seed: self.seed,
             all_keys: &self.all_keys,
@@ -228,7 +228,7 @@ impl StartingEngine {
             links,
             peer_silence: Span(2 * settings.timing.election_timeout.0),
         };
-        Box::pin(drive_recorded(parts, self.recorder, loss, self.io_threads)).await
+        Box::pin(drive(parts, self.recorder, loss, self.io_threads)).await
     }
 }
 

@@ -13,7 +13,7 @@ use crate::link::{Links, Reason};
 use crate::local_client::LocalClients;
 use crate::net::{self, BoundPort, Stream};
 use crate::runtime_settings::RuntimeSettings;
-use crate::settings::{Extras, Settings};
+use crate::settings::Settings;
 use crate::tls::Tls;
 
 /// Connections of nodes at the ports for clients that wait for their handshake.
@@ -32,11 +32,10 @@ impl Waited {
     pub(super) async fn take_ports(
         waited: Option<Self>,
         settings: &Settings,
-        extras: &Extras,
     ) -> Result<(Ports, Option<Closes>), NodeError> {
         Ok(match waited.filter(|it| it.engines == settings.shared.engines) {
             Some(it) => (it.ports.without_datagrams(settings).await?, Some(it.guests)),
-            None => (Ports::bind(settings, extras).await?, None),
+            None => (Ports::bind(settings).await?, None),
         })
     }
 }
@@ -45,13 +44,12 @@ impl Waited {
 /// nodes, unread. All of this runs on the calling thread.
 pub(super) async fn while_waiting<T>(
     settings: &Settings,
-    extras: &Extras,
     tls: Arc<Tls>,
     reason: watch::Receiver<Reason>,
     nodes: mpsc::Sender<Stream>,
     step: impl Future<Output = T>,
 ) -> Result<(T, Waited), NodeError> {
-    let bound = Ports::bind(settings, extras).await?;
+    let bound = Ports::bind(settings).await?;
     let mut ports = bound.for_lobby()?;
     let failed = || NodeError::system("listening to clients");
     ports.push((Door::Nodes, bound.nodes.share().map_err(failed())?));
@@ -172,7 +170,7 @@ mod tests {
 
     use super::*;
     use crate::ports::free_port;
-    use crate::settings::{ExtraFlags, Flags};
+    use crate::settings::Flags;
 
     /// Sends bytes and the end of the stream, and returns all that comes back.
     async fn exchange(address: SocketAddr, request: &str) -> String {
@@ -199,7 +197,7 @@ mod tests {
             ..Flags::default()
         };
         let settings = Settings::check(&flags).unwrap();
-        let extras = Extras::check(&ExtraFlags::default()).unwrap();
+
         let (tell, reason) = watch::channel(Reason::default());
         let (nodes, mut calls) = mpsc::channel(1);
         let step = async {
@@ -232,9 +230,9 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let tls = Tls::new(&settings).unwrap();
-            let waited = while_waiting(&settings, &extras, tls, reason, nodes, step);
+            let waited = while_waiting(&settings, tls, reason, nodes, step);
             let (mut guest, _) = Box::pin(waited).await.unwrap();
-            Ports::bind(&settings, &extras).await.unwrap();
+            Ports::bind(&settings).await.unwrap();
             assert_eq!(guest.read(&mut [0]).await.unwrap(), 0, "guests are disconnected");
         });
     }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::doors::{Door, Doors};
 use crate::error::NodeError;
 use crate::net::{self, BoundPort, Datagrams};
-use crate::settings::{Extras, Settings};
+use crate::settings::Settings;
 
 /// All ports of a node, bound.
 pub(super) struct Ports {
@@ -20,10 +20,10 @@ pub(super) struct Ports {
 
 impl Ports {
     /// Binds the ports that the settings name.
-    pub(super) async fn bind(settings: &Settings, extras: &Extras) -> Result<Self, NodeError> {
+    pub(super) async fn bind(settings: &Settings) -> Result<Self, NodeError> {
         let clients_at = settings.clients_at;
         let nodes_at = settings.nodes_at;
-        let sentinel_at = settings.sentinel_at(extras)?;
+        let sentinel_at = settings.sentinel_at()?;
         // One door accepts all TLS or mixed connections and distributes them over the engines.
         let has_door = settings.tls.doors || settings.own.mixed_port;
         let count = if has_door { 1 } else { settings.shared.engines };

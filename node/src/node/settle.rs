@@ -11,7 +11,7 @@ use super::lobby::{Waited, while_waiting};
 use crate::disk::{self, Identity};
 use crate::error::NodeError;
 use crate::link::{Newcomer, Reason};
-use crate::settings::{Extras, RingSummary, Settings};
+use crate::settings::{RingSummary, Settings};
 
 /// Connections of other nodes that wait for their handshake.
 const MOST_WAITING: usize = 64;
@@ -35,14 +35,13 @@ pub struct Settled {
 /// `None`: the directory has got its files meanwhile, as from a late mount. Start again.
 pub async fn settle(
     newcomer: &Newcomer,
-    extras: &Extras,
     accepts_loss: bool,
     listens: impl FnOnce(&Reason),
 ) -> Result<Option<Settled>, NodeError> {
     tokio::select! {
         biased;
         appeared = await_identity(newcomer, accepts_loss) => appeared.map(|()| None),
-        settled = search(newcomer, extras, listens) => settled.map(Some),
+        settled = search(newcomer, listens) => settled.map(Some),
     }
 }
 
@@ -56,11 +55,7 @@ async fn await_identity(newcomer: &Newcomer, accepts_loss: bool) -> Result<(), N
     Ok(())
 }
 
-async fn search(
-    newcomer: &Newcomer,
-    extras: &Extras,
-    listens: impl FnOnce(&Reason),
-) -> Result<Settled, NodeError> {
+async fn search(newcomer: &Newcomer, listens: impl FnOnce(&Reason)) -> Result<Settled, NodeError> {
     let at_once = |(settings, joined)| Settled { settings, joined, waited: None };
     let Some(mut reason) = newcomer.reason_to_listen() else {
         return newcomer.settle_with_ring().await.map(at_once);
@@ -73,7 +68,7 @@ async fn search(
         _ = reason.changed() => (),
     }
     // A wrong setting is named now, and not after the wait.
-    newcomer.settings.check_effects(extras)?;
+    newcomer.settings.check_effects()?;
     let first_reason = reason.borrow().clone();
     let (nodes, streams) = mpsc::channel(MOST_WAITING);
     let step = async {
@@ -85,7 +80,6 @@ async fn search(
         }
     };
     let tls = newcomer.tls.clone();
-    let (settled, waited) =
-        while_waiting(&newcomer.settings, extras, tls, reason, nodes, step).await?;
+    let (settled, waited) = while_waiting(&newcomer.settings, tls, reason, nodes, step).await?;
     settled.map(|(settings, joined)| Settled { settings, joined, waited: Some(waited) })
 }

@@ -22,7 +22,7 @@ use crate::link::Addresses;
 use crate::local_client::LocalClients;
 use crate::net::{self, Datagrams};
 use crate::recording::Recording;
-use crate::settings::{Extras, Settings};
+use crate::settings::Settings;
 use crate::standalone::{Host, Occasion};
 use crate::tls::Tls;
 use entrance::Entrance;
@@ -37,7 +37,6 @@ const LONGEST_LOOK: Duration = Duration::from_millis(25);
 /// Runs a node that listens only on `sockets`, until it is stopped or an error ends it.
 pub async fn run(
     mut settings: Settings,
-    extras: Extras,
     mut disks: impl Disks,
     sockets: Vec<Socket>,
     host: Arc<dyn Host>,
@@ -45,13 +44,13 @@ pub async fn run(
 ) -> Result<(), NodeError> {
     let mut stop = pin!(stop);
     reserve_files(&settings);
-    let tls = Tls::with(&settings, &extras)?;
+    let tls = Tls::new(&settings)?;
     net::spawn(tls.clone().reload_on_change());
     let found = disks.peek()?;
     settings.membership.joined |= !disks.addresses().is_empty();
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
-    let node = Node::new(settings, extras, found, tls, addresses, fatal);
+    let node = Node::new(settings, found, tls, addresses, fatal);
     node.runtime_settings.host.set(host.clone()).expect("the node is new");
     let lobby = node.open_sockets(sockets, &host)?;
 
@@ -64,7 +63,7 @@ pub async fn run(
     let recovery = node.start_engines(ports, &mut disks, seed, &recording, &shutdown);
     let Some(started) = unless_stopped(&mut stop, recovery).await? else { return Ok(()) };
     let (engines, _) = started?;
-    let cluster = (config::cluster(&node.settings, &node.extras).await, seed);
+    let cluster = (config::cluster(&node.settings).await, seed);
     let recorder = recording.of_membership();
     let gossip = node.start_gossip(cluster, recorder, Datagrams::closed(), publish, Vec::new());
 

@@ -20,7 +20,7 @@ use crate::backup::{Format, Moment, Writer};
 use crate::clock;
 use crate::inbox::{Inbox, Note};
 use crate::local_client::LocalClients;
-use crate::settings::{Extras, Settings};
+use crate::settings::Settings;
 use crate::status::{BackupFile, BackupListing, ListedBackup, NodeStatus};
 use folder::Folder;
 use shelf::{Shelf, Stored};
@@ -65,12 +65,12 @@ impl Saver {
         let own = &settings.own;
         let saver = Self {
             path: path.to_owned(),
-            s3_endpoint: None,
+            s3_endpoint: own.s3_endpoint.clone(),
             cluster: settings.shared.cluster.clone(),
             data_dir: own.data_dir.clone(),
             every: (own.backup_every_s > 0).then(|| Duration::from_secs(own.backup_every_s.into())),
             keep: own.backup_keep as usize,
-            keep_daily: 0,
+            keep_daily: own.backup_keep_daily as usize,
             engines,
             status,
             saves: Saves::default(),
@@ -79,12 +79,6 @@ impl Saver {
         saver.report_files(&[]);
         saver.report();
         saver
-    }
-
-    /// The same task with the further settings.
-    pub(crate) fn with(self, extras: &Extras) -> Self {
-        let s3_endpoint = extras.s3_endpoint.clone();
-        Self { keep_daily: extras.backup_keep_daily as usize, s3_endpoint, ..self }
     }
 
     /// Writes backups for ever. Files block, so it needs a thread of its own. The node must have

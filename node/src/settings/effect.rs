@@ -5,16 +5,14 @@ use std::path::Path;
 use driftless_core::command::access::MOST_PASSWORD;
 use driftless_core::ring::NodeRole;
 
-use super::{Extras, Followers, Own, Settings, find};
+use super::{Followers, Own, Settings, find};
 use crate::error::NodeError;
 use crate::s3::{Address, Bucket};
 
 impl Settings {
-    /// Checks the settings that depend on both tables. Returns a warning for each that has no
-    /// effect.
-    pub fn check_effects(&self, extras: &Extras) -> Result<Vec<String>, NodeError> {
-        let mut values = self.listed();
-        values.extend(extras.listed());
+    /// Checks the place of backups. Returns a warning for each setting that has no effect.
+    pub fn check_effects(&self) -> Result<Vec<String>, NodeError> {
+        let values = self.listed();
         let is_chosen = |name: &str| {
             let is_other = |value: &str| !value.is_empty() && value != find(name).default;
             values.iter().any(|(known, value)| *known == name && is_other(value))
@@ -24,12 +22,12 @@ impl Settings {
             let chosen = names.iter().filter(|name| is_chosen(name));
             warnings.extend(chosen.map(|name| format!("ignores {name}, because {why}")));
         }
-        if !self.has_zones() && is_chosen("machine-zone") && self.machine_zone(extras).is_none() {
+        if !self.has_zones() && is_chosen("machine-zone") && self.machine_zone().is_none() {
             warnings.push(format!("machine-zone names no zone for node {}", self.node.0));
         }
         warnings.extend(self.doubts_about_secrets());
         if let Some(folder) = &self.own.backup_dir {
-            warnings.extend(check_backup_dir(folder, extras)?);
+            warnings.extend(check_backup_dir(folder, self.own.s3_endpoint.as_deref())?);
         }
         Ok(warnings)
     }
@@ -98,9 +96,9 @@ impl Settings {
 }
 
 /// Refuses a wrong address. Warns if the backups would not arrive where the setting suggests.
-fn check_backup_dir(folder: &Path, extras: &Extras) -> Result<Option<String>, NodeError> {
+fn check_backup_dir(folder: &Path, endpoint: Option<&str>) -> Result<Option<String>, NodeError> {
     if Address::is_one(folder) {
-        let address = Address::parse(folder, extras.s3_endpoint.as_deref())
+        let address = Address::parse(folder, endpoint)
             .map_err(|problem| NodeError::setting("backup-dir", problem))?;
         let problem = Bucket::open(&address).err();
         return Ok(problem.map(|problem| format!("cannot write backups: {problem}")));

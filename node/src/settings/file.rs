@@ -6,62 +6,33 @@ use std::path::Path;
 use toml::{Spanned, Value};
 
 use super::hints::{nearest, other_format};
-use super::table::{ExtraFlags, Flags, all_rows, find};
+use super::table::{Flags, ROWS, find};
 use crate::error::NodeError;
 use crate::unicode;
 
 impl Flags {
     /// Takes from the file that `config` names all settings that are not given otherwise.
     pub fn with_file(self) -> Result<Self, NodeError> {
-        self.with_file_and(ExtraFlags::default()).map(|(flags, _)| flags)
+        let Some(path) = &self.config else { return Ok(self) };
+        let text = unicode::read_file(path)
+            .map_err(|error| NodeError::File { path: path.into(), problem: error.to_string() })?;
+        let of_file = Self::from_toml(path, &text)?;
+        Ok(self.or(of_file))
     }
 
-    /// The same for both tables of settings.
-    pub fn with_file_and(self, extra: ExtraFlags) -> Result<(Self, ExtraFlags), NodeError> {
-        let file = self.config.as_deref().map(File::read).transpose()?.unwrap_or_default();
-        let flags = self.or(file.flags);
-        let mut extra = extra.or(file.extra);
-        // This is the only default of one table that depends on the other.
-        if flags.max_staleness_ms.is_some() {
-            extra.cluster_stale_reads.get_or_insert(true);
-        }
-        Ok((flags, extra))
-    }
-
-    /// Reads both tables of settings from variables. `value` looks one up by its usual name.
-    pub fn from_variables(
-        value: impl Fn(&str) -> Option<String>,
-    ) -> Result<(Self, ExtraFlags), String> {
-        let mut all = File::default();
-        for row in all_rows() {
+    /// Reads the settings from variables. `value` looks one up by its usual name.
+    pub fn from_variables(value: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+        let mut flags = Self::default();
+        for row in ROWS.iter() {
             if let Some(text) = value(row.variable) {
-                all.put(row.name, &text)?;
+                flags.set(row.name, &text)?;
             }
         }
-        Ok((all.flags, all.extra))
+        Ok(flags)
     }
 
     /// Reads the text of the file at `path`.
     pub fn from_toml(path: &Path, text: &str) -> Result<Self, NodeError> {
-        File::parse(path, text).map(|file| file.flags)
-    }
-}
-
-/// The settings of a file.
-#[derive(Default)]
-struct File {
-    flags: Flags,
-    extra: ExtraFlags,
-}
-
-impl File {
-    fn read(path: &Path) -> Result<Self, NodeError> {
-        let text = unicode::read_file(path)
-            .map_err(|error| NodeError::File { path: path.into(), problem: error.to_string() })?;
-        Self::parse(path, &text)
-    }
-
-    fn parse(path: &Path, text: &str) -> Result<Self, NodeError> {
         let problem = |at: usize, problem: &str| {
             let line = 1 + text[..at].matches('\n').count();
             let problem = format!("line {line}: {}", problem.replace('\n', " "));
@@ -95,14 +66,13 @@ impl File {
             ));
         }
         let text = text_of(value).ok_or_else(|| format!("{name}: no setting has such a value"))?;
-        self.put(name, &text)
+        self.set(name, &text)
     }
 
-    fn put(&mut self, name: &str, text: &str) -> Result<(), String> {
+    fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
         let is_named = name == "advertise" && super::is_host_name(text);
         let name = if is_named { "advertise-name" } else { name };
-        let is_known = self.flags.put(name, text);
-        match is_known.and_then(|is_known| Ok(is_known || self.extra.put(name, text)?)) {
+        match self.put(name, text) {
             Ok(true) => Ok(()),
             Ok(false) => Err(match nearest(name) {
                 Some(known) => format!("unknown setting {name}: did you mean {known}?"),

@@ -1,6 +1,6 @@
 //! Guesses at what a user meant by a wrong name, or by a file that is not TOML.
 
-use super::table::all_rows;
+use super::table::ROWS;
 
 /// Directives of Redis, and the settings that take their place. Rows name further ones.
 const OF_REDIS: [(&str, &str); 8] = [
@@ -16,14 +16,14 @@ const OF_REDIS: [(&str, &str); 8] = [
 
 /// The setting that takes the place of a directive of Redis, if it has another name.
 pub fn in_place_of(directive: &str) -> Option<&'static str> {
-    let of_rows = all_rows().filter_map(|row| Some((row.redis?, row.name)));
+    let of_rows = ROWS.iter().filter_map(|row| Some((row.redis?, row.name)));
     of_rows.chain(OF_REDIS).find(|(known, _)| *known == directive).map(|(_, name)| name)
 }
 
 /// The setting that a wrong name most likely stands for, if any is like it.
 pub fn nearest(wrong: &str) -> Option<&'static str> {
     let wrong = wrong.to_ascii_lowercase().replace('_', "-");
-    let of_rows = all_rows().flat_map(|row| [row.redis, Some(row.name)].map(|it| (it, row.name)));
+    let of_rows = ROWS.iter().flat_map(|row| [row.redis, Some(row.name)].map(|it| (it, row.name)));
     let names = of_rows.filter_map(|(known, name)| Some((known?, name))).chain(OF_REDIS);
     let edits = |known: &str| match known.strip_prefix(&wrong) {
         Some("-ms" | "-s") => 1,
@@ -41,7 +41,7 @@ pub(super) fn other_format(line: &str) -> Option<String> {
     let line = line.trim();
     let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     let (name, rest) = line.split_at(line.find(|letter| !is_in_name(letter))?);
-    let is_variable = name == "export" || all_rows().any(|row| row.variable == name);
+    let is_variable = name == "export" || ROWS.iter().any(|row| row.variable == name);
     let is_bare = |value: &str| value.starts_with(|it: char| !"\"'[{".contains(it));
     let kind = match rest.trim_start().split_at_checked(1)? {
         ("{", _) if name.is_empty() => "JSON",

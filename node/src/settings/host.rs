@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSo
 
 use rustls::pki_types::DnsName;
 
-use super::{Extras, Flags, Settings, without_return};
+use super::{Flags, Settings, without_return};
 use crate::error::NodeError;
 
 /// The longest name, in bytes. Gossip carries it.
@@ -20,7 +20,8 @@ pub fn is_host_name(text: &str) -> bool {
     DnsName::try_from(without_return(text)).is_ok()
 }
 
-pub(super) fn check(name: &str) -> Result<(), NodeError> {
+/// Refuses a value of `advertise-name` that gossip cannot carry.
+pub fn check_host_name(name: &str) -> Result<(), NodeError> {
     if is_host_name(name) && name.len() <= NAME_BYTES || name.parse::<IpAddr>().is_ok() {
         return Ok(());
     }
@@ -33,11 +34,12 @@ impl Flags {
     ///
     /// Debian maps the name of a machine to a loopback address. The node then takes the address
     /// from which it reaches other machines, unless all its peers are on this one.
-    pub fn with_address_of_name(self, extras: &Extras) -> Result<Self, NodeError> {
+    pub fn with_address_of_name(self) -> Result<Self, NodeError> {
         let lacks_address = self.advertise.or(self.bind).is_some_and(|it| it.is_unspecified());
-        let Some(name) = extras.advertise_name.as_deref().filter(|_| lacks_address) else {
+        let Some(name) = self.advertise_name.as_deref().filter(|_| lacks_address) else {
             return Ok(self);
         };
+        check_host_name(name)?;
         let found = (name, 0).to_socket_addrs().map_err(|error| {
             let problem = format!(
                 "cannot resolve {name} ({error}): set advertise to an address of this machine, and \

@@ -1,13 +1,12 @@
 //! The ports of a node whose port for Redis clients is not the default one.
 
 use super::table::{CLUSTER_PORT, GRPC_PORT, HTTP_PORT, LINES_PORT, NODE_PORT, REDIS_PORT};
-use super::{Extras, Flags};
+use super::{Flags, find};
 use crate::error::NodeError;
 
 /// All ports of a node, at the same distances from each other as the default ports. A port that
 /// would lie beyond 65535 is 0, which closes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PortLayout {
     /// The port for Redis clients, which is the lowest.
     pub redis: u16,
@@ -43,8 +42,9 @@ impl PortLayout {
 
 impl Flags {
     /// Adds the defaults that `first-port` implies: all ports, and a directory of their own.
-    pub fn with_first_port(self, extras: &Extras) -> Result<Self, NodeError> {
-        let Some(first) = extras.first_port else { return Ok(self) };
+    pub fn with_first_port(self) -> Result<Self, NodeError> {
+        let Some(first) = self.first_port else { return Ok(self) };
+        find("first-port").check(&first)?;
         // The default peers are at the default ports, so they belong to another cluster.
         if self.peers.is_none() && self.total_nodes.is_some_and(|total| total > 1) {
             let problem = "with first-port, a node cannot guess the ports of the others: set their \
@@ -68,11 +68,11 @@ impl Flags {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{ExtraFlags, Own, Settings};
+    use crate::settings::{Own, Settings};
 
     fn check(first_port: u16, flags: Flags) -> Result<Own, NodeError> {
-        let extra = ExtraFlags { first_port: Some(first_port), ..ExtraFlags::default() };
-        Ok(Settings::check(&flags.with_first_port(&Extras::check(&extra)?)?)?.own)
+        let flags = Flags { first_port: Some(first_port), ..flags };
+        Ok(Settings::check(&flags.with_first_port()?)?.own)
     }
 
     fn ports(own: &Own) -> [u16; 6] {

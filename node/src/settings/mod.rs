@@ -26,15 +26,13 @@ use driftless_core::{ClusterId, Keyspace, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use hints::{in_place_of, nearest};
-pub use host::is_host_name;
+pub use host::{check_host_name, is_host_name};
 pub use layout::PortLayout;
 pub use membership::{Membership, RingSummary};
 pub use port_map::PortMap;
 pub use recipe::Recipe;
 pub use row::Row;
-pub use table::{
-    EXTRA_ROWS, ExtraFlags, Extras, Flags, MOST_NODES, Own, ROWS, Shared, all_rows, find,
-};
+pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
 pub use units::parse_duration;
 pub(crate) use value::without_return;
@@ -179,6 +177,7 @@ impl Settings {
     pub fn check_founded(flags: &Flags) -> Result<Self, NodeError> {
         let (shared, mut own) = flags.resolve()?;
         check_shared(&shared)?;
+        own.advertise_name.as_deref().map_or(Ok(()), check_host_name)?;
         check_member(flags, &shared, &own)?;
         place_primary(&mut own)?;
         let tls = tls::check(&own)?;
@@ -212,9 +211,10 @@ impl Settings {
     }
 
     /// The zone that `machine-zone` names for this node, unless zones or a primary are set.
-    pub(crate) fn machine_zone<'a>(&self, extras: &'a Extras) -> Option<&'a str> {
-        let place = if extras.machine_zone.len() == 1 { 0 } else { self.node.0 as usize - 1 };
-        extras.machine_zone.get(place).filter(|_| !self.has_zones()).map(String::as_str)
+    pub(crate) fn machine_zone(&self) -> Option<&str> {
+        let zones = &self.own.machine_zone;
+        let place = if zones.len() == 1 { 0 } else { self.node.0 as usize - 1 };
+        zones.get(place).filter(|_| !self.has_zones()).map(String::as_str)
     }
 
     /// Whether `zone`, `zones` or `primary` is set.
@@ -239,10 +239,10 @@ impl Settings {
 
     /// The address of the Sentinel port, if there is one. Fails if that port has another purpose,
     /// or if the advertised ports do not fit those of this node.
-    pub fn sentinel_at(&self, extras: &Extras) -> Result<Option<SocketAddr>, NodeError> {
-        let at = SocketAddr::new(self.own.bind, extras.sentinel_port);
+    pub fn sentinel_at(&self) -> Result<Option<SocketAddr>, NodeError> {
+        let at = SocketAddr::new(self.own.bind, self.own.sentinel_port);
         self.check_ports(Some(at))?;
-        self.check_port_map(extras)?;
+        self.check_port_map()?;
         Ok(Some(at).filter(|at| at.port() > 0))
     }
 
@@ -276,7 +276,11 @@ impl Settings {
 
     /// Every setting as `config check` prints it, one a line.
     pub fn describe(&self) -> String {
-        describe(self.listed())
+        let line = |(name, value): (&str, String)| {
+            let value = if value.is_empty() { "(none)" } else { &value };
+            format!("{name} = {value}")
+        };
+        self.listed().into_iter().map(line).collect::<Vec<_>>().join("\n")
     }
 
     /// Every setting as CONFIG GET shows it: by Redis's name where Redis has the same setting.
@@ -287,31 +291,6 @@ impl Settings {
         };
         self.listed().into_iter().map(entry).collect()
     }
-}
-
-impl Extras {
-    /// Fills in defaults and checks the ranges.
-    pub fn check(flags: &ExtraFlags) -> Result<Self, NodeError> {
-        flags.advertise_name.as_deref().map_or(Ok(()), host::check)?;
-        check_zones("machine-zone", flags.machine_zone.as_deref().unwrap_or_default())?;
-        if flags.accepted_metrics_token.as_ref().is_some_and(String::is_empty) {
-            return Err(NodeError::setting("accepted-metrics-token", "it is empty"));
-        }
-        flags.resolve().map(|(extras,)| extras)
-    }
-
-    /// Every setting as `config check` prints it, one a line.
-    pub fn describe(&self) -> String {
-        describe(self.listed())
-    }
-}
-
-fn describe(settings: Vec<(&str, String)>) -> String {
-    let line = |(name, value): (&str, String)| {
-        let value = if value.is_empty() { "(none)" } else { &value };
-        format!("{name} = {value}")
-    };
-    settings.into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The default directory of a node.
@@ -393,6 +372,7 @@ fn check_member(flags: &Flags, shared: &Shared, own: &Own) -> Result<(), NodeErr
         return Err(NodeError::setting("node-num", problem));
     }
     check_zones("zone", std::slice::from_ref(&own.zone))?;
+    check_zones("machine-zone", &own.machine_zone)?;
     own.node_id.as_deref().map_or(Ok(()), recipe::check_name)
 }
 
@@ -417,6 +397,7 @@ fn check_secrets(own: &Own) -> Result<(), NodeError> {
         ("cluster-secret", &own.cluster_secret),
         ("accepted-secret", &own.accepted_secret),
         ("metrics-token", &own.metrics_token),
+        ("accepted-metrics-token", &own.accepted_metrics_token),
     ];
     for (name, secret) in secrets {
         if secret.as_ref().is_some_and(String::is_empty) {

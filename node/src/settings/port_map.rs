@@ -1,6 +1,6 @@
 //! The ports at which clients reach a node behind `docker run -p` or NAT.
 
-use super::{Extras, Settings, Value};
+use super::{Settings, Value};
 use crate::error::NodeError;
 use crate::settings::value::Shape;
 
@@ -51,11 +51,11 @@ impl Value for PortMap {
 
 impl Settings {
     /// Refuses a mapping that is ambiguous, or of a port that is not for clients alone.
-    pub(super) fn check_port_map(&self, extras: &Extras) -> Result<(), NodeError> {
+    pub(super) fn check_port_map(&self) -> Result<(), NodeError> {
         let doors = [Some(self.clients_at), self.cluster_at, self.lines_at, self.grpc_at];
         let mut ports: Vec<u16> = doors.into_iter().flatten().map(|at| at.port()).collect();
-        ports.push(extras.sentinel_port);
-        let mappings = &extras.advertise_ports.0;
+        ports.push(self.own.sentinel_port);
+        let mappings = &self.own.advertise_ports.0;
         for (at, Mapping { outer, inner }) in mappings.iter().enumerate() {
             let problem = if !ports.contains(inner) && outer != inner {
                 format!(

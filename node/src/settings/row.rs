@@ -161,7 +161,7 @@ pub(super) use with_default;
 /// attribute of `serde` may follow the help text. `--help` lists a row under the last heading
 /// above it, and `-h` lists only the common rows.
 macro_rules! settings {
-    ($(#[$given:meta])* $flags:ident: $Flags:ident in $ROWS:ident => $(
+    ($flags:ident => $(
         $(#[$about:meta])*
         $Section:ident {$(
             $([$heading:ident])?
@@ -173,8 +173,8 @@ macro_rules! settings {
             $(, common $common:literal)?;
         )*}
     )*) => {
-        #[doc = concat!("The settings of [`", stringify!($Flags), "`].")]
-        pub static $ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| vec![$($(Row {
+        /// All settings.
+        pub static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| vec![$($(Row {
             name: name_of!($field),
             variable: $variable,
             value: $value,
@@ -187,8 +187,7 @@ macro_rules! settings {
 
         /// Settings as they were given: by flags, variables or a file.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
-        $(#[$given])*
-        pub struct $Flags {
+        pub struct Flags {
             $($($(#[doc = $help])+ pub $field: Option<$type>,)*)*
         }
 
@@ -209,8 +208,7 @@ macro_rules! settings {
                 }
             }
 
-            impl From<$Section> for $Flags {
-                #[allow(clippy::needless_update, reason = "a table may have one section")]
+            impl From<$Section> for Flags {
                 fn from(values: $Section) -> Self {
                     Self {
                         $($field: with_default!(give values.$field $(, $default)?),)*
@@ -220,7 +218,7 @@ macro_rules! settings {
             }
         )*
 
-        impl $Flags {
+        impl Flags {
             /// Fills in the defaults and checks the ranges.
             pub(super) fn resolve(&self) -> Result<($($Section,)*), NodeError> {
                 let $flags = self;
@@ -255,7 +253,7 @@ macro_rules! settings {
             }
         }
 
-        impl FromArgMatches for $Flags {
+        impl FromArgMatches for Flags {
             fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
                 Ok(Self { $($($field: row::take(matches, name_of!($field)),)*)* })
             }
@@ -266,7 +264,7 @@ macro_rules! settings {
             }
         }
 
-        impl Args for $Flags {
+        impl Args for Flags {
             fn augment_args(command: Command) -> Command {
                 command$($(
                     $(.next_help_heading($heading))?

@@ -52,17 +52,12 @@ const SECURITY: &str = "Security";
 const CLIENTS: &str = "Clients";
 const TIMING: &str = "Timing";
 
-/// The settings of both tables.
-pub fn all_rows() -> impl Iterator<Item = &'static Row> + Clone {
-    ROWS.iter().chain(EXTRA_ROWS.iter())
-}
-
 /// The setting of this name, which is one of the table.
 pub fn find(name: &str) -> &'static Row {
-    all_rows().find(|row| row.name == name).expect("the table has a row for each name")
+    ROWS.iter().find(|row| row.name == name).expect("the table has a row for each name")
 }
 
-settings! { flags: Flags in ROWS =>
+settings! { flags =>
 
 /// The settings with which a cluster was founded. They never change, and each node computes the
 /// same first ring from them. Nodes compare them when they connect.
@@ -108,6 +103,12 @@ Shared {
 /// Settings of one node.
 #[derive(Clone, Debug)]
 Own {
+    [CLUSTER]
+    /// When founders with empty data directories begin a cluster: unanimous, once all peers answer;
+    /// auto, at once; or explicit, after `driftless found`
+    founding: Founding = Founding::default(),
+        env "DRIFTLESS_FOUNDING", value "WHEN";
+
     [NODE]
     /// TOML file of settings; its keys are the names of the flags
     config: PathBuf,
@@ -140,6 +141,14 @@ Own {
     /// What this node holds: store (keys), gateway (the ring) or both. All roles serve clients
     role: NodeRole = NodeRole::Both,
         env "DRIFTLESS_ROLE", value "ROLE";
+    /// Join again with this data directory after `driftless ring remove`
+    rejoin: bool = false,
+        env "DRIFTLESS_REJOIN", value "BOOL";
+    /// Zone of this machine, or of all nodes in order. Unlike zone, it counts only while all nodes
+    /// that hold keys have one
+    machine_zone: Vec<String> = Vec::new() => "none",
+        env "DRIFTLESS_MACHINE_ZONE", value "ZONE,..";
+
     [STORAGE]
     /// Directory for the files of this node
     data_dir: PathBuf = node_dir(node_num) => "./data/nodeN",
@@ -159,6 +168,7 @@ Own {
     /// volume has room for
     max_disk: Bytes = Bytes(0),
         env "DRIFTLESS_MAX_DISK", value "BYTES";
+
     [BACKUPS]
     /// Directory or `s3://BUCKET/FOLDER` into which this node writes backups of the whole cluster
     backup_dir: PathBuf,
@@ -169,6 +179,23 @@ Own {
     /// Number of its backups that this node keeps in backup-dir
     backup_keep: u32 = 24,
         env "DRIFTLESS_BACKUP_KEEP", value "COUNT", in 1..=MOST_NUMBER;
+    /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the
+    /// disk has room; an explicit 0 also turns off flush-retention-s
+    retention_s: u32 = 0,
+        env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
+    /// Seconds for which `restore --last-flush` can undo a flush, as far as the disk has room
+    flush_retention_s: u32 = if flags.retention_s == Some(0) { 0 } else { 3_600 } => "3600",
+        env "DRIFTLESS_FLUSH_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
+    /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
+    backup_keep_daily: u32 = 0,
+        env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
+    /// Give no note or alert on a cluster whose scheduled backups have ended; one node is enough
+    allow_no_backups: bool = false,
+        env "DRIFTLESS_ALLOW_NO_BACKUPS", value "BOOL";
+    /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
+    s3_endpoint: String,
+        env "DRIFTLESS_S3_ENDPOINT", value "URL";
+
     [DIAGNOSIS]
     /// Directory into which this node records all its inputs, for `driftless-sim replay`.
     /// Recordings hold values and passwords
@@ -177,6 +204,22 @@ Own {
     /// Bytes of the recording of one run, such as 4gb; the node then goes on without recording
     record_bytes: Bytes = Bytes(1 << 30),
         env "DRIFTLESS_RECORD_BYTES", value "BYTES";
+    /// Microseconds until its answer from which a command enters the slow log; -1: none does
+    slowlog_log_slower_than: Threshold = Threshold(10_000),
+        env "DRIFTLESS_SLOWLOG_LOG_SLOWER_THAN", value "MICROSECONDS";
+    /// Number of entries that the slow log keeps
+    slowlog_max_len: u32 = 128,
+        env "DRIFTLESS_SLOWLOG_MAX_LEN", value "COUNT", in 0..=MOST_NUMBER;
+    /// Milliseconds from which LATENCY records a command, a sync or a turn; 0: it records none
+    latency_monitor_threshold: u32 = 0,
+        env "DRIFTLESS_LATENCY_MONITOR_THRESHOLD", value "MS", in 0..=MOST_NUMBER;
+    /// Format of the log: text or json
+    log: LogFormat = LogFormat::Text,
+        env "DRIFTLESS_LOG", value "FORMAT";
+    /// Least level that is logged: error, warn, info, debug, trace or a level of Redis; or a filter
+    /// of the crate tracing
+    log_level: String = "info".to_owned(),
+        env "DRIFTLESS_LOG_LEVEL", value "LEVEL", redis "loglevel";
 
     [NETWORK]
     /// Address to listen on
@@ -217,6 +260,22 @@ Own {
     /// Whether lines-port accepts commands for keys that another node leads: forward or reject
     followers: Followers = Followers::Forward,
         env "DRIFTLESS_FOLLOWERS", value "WHAT";
+    /// Port at which this node presents itself as a Sentinel; 0: none
+    sentinel_port: u16 = 0,
+        env "DRIFTLESS_SENTINEL_PORT", value "PORT", in PORT_OR_NONE;
+    /// Host name or IP address that clients are sent to, instead of the address of this node
+    advertise_name: String,
+        env "DRIFTLESS_ADVERTISE_NAME", value "NAME";
+    /// Ports that clients are sent to, each with the port of this node behind it, as in
+    /// `docker run -p`
+    advertise_ports: PortMap = PortMap::default() => "none",
+        env "DRIFTLESS_ADVERTISE_PORTS", value "OUTER:INNER,..";
+    /// Compress what this node sends to other nodes
+    compress_links: bool = false,
+        env "DRIFTLESS_COMPRESS_LINKS", value "BOOL";
+    /// Port for Redis clients; all other ports move along with it, and data-dir is ./data/portPORT
+    first_port: u16,
+        env "DRIFTLESS_FIRST_PORT", value "PORT", in 1..=u64::from(PortLayout::HIGHEST_FIRST);
 
     [SECURITY]
     /// Password of the user `default`
@@ -258,6 +317,13 @@ Own {
     /// Require TLS with certificates on both sides between nodes; the same on every node
     tls_nodes: bool = false,
         env "DRIFTLESS_TLS_NODES", value "BOOL";
+    /// DNS names or IP addresses, comma separated; a certificate counts as a node's only if it is
+    /// valid for one of them
+    tls_node_names: Vec<String> = Vec::new() => "any name",
+        env "DRIFTLESS_TLS_NODE_NAMES", value "NAME,..";
+    /// Another token that lets a program read GET /metrics, while metrics-token is changed
+    accepted_metrics_token: String,
+        env "DRIFTLESS_ACCEPTED_METRICS_TOKEN", value "TOKEN", secret true;
 
     [CLIENTS]
     /// Largest number of connected clients
@@ -278,23 +344,39 @@ Own {
     /// Name under which Sentinel clients ask for the cluster; the same on every node
     sentinel_master_name: String = "mymaster".to_owned(),
         env "DRIFTLESS_SENTINEL_MASTER_NAME", value "NAME";
-    [DIAGNOSIS]
-    /// Microseconds until its answer from which a command enters the slow log; -1: none does
-    slowlog_log_slower_than: Threshold = Threshold(10_000),
-        env "DRIFTLESS_SLOWLOG_LOG_SLOWER_THAN", value "MICROSECONDS";
-    /// Number of entries that the slow log keeps
-    slowlog_max_len: u32 = 128,
-        env "DRIFTLESS_SLOWLOG_MAX_LEN", value "COUNT", in 0..=MOST_NUMBER;
-    /// Milliseconds from which LATENCY records a command, a sync or a turn; 0: it records none
-    latency_monitor_threshold: u32 = 0,
-        env "DRIFTLESS_LATENCY_MONITOR_THRESHOLD", value "MS", in 0..=MOST_NUMBER;
-    /// Format of the log: text or json
-    log: LogFormat = LogFormat::Text,
-        env "DRIFTLESS_LOG", value "FORMAT";
-    /// Least level that is logged: error, warn, info, debug, trace or a level of Redis; or a filter
-    /// of the crate tracing
-    log_level: String = "info".to_owned(),
-        env "DRIFTLESS_LOG_LEVEL", value "LEVEL", redis "loglevel";
+    /// Threads that read, decrypt and write for Redis clients; 0: the engines do that themselves
+    io_threads: u8 = 0,
+        env "DRIFTLESS_IO_THREADS", value "COUNT", in 0..=128;
+    /// Keep the order of a connection's commands across partitions; this slows down pipelines
+    ordered_pipelines: bool = false,
+        env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";
+    /// Consensus keyspaces whose key names this node keeps in order, so that a page of KEYRANGE
+    /// costs only its own keys. This takes memory, and slows down the creation of keys
+    ordered_keyspaces: KeyspaceSet = KeyspaceSet::default() => "none",
+        env "DRIFTLESS_ORDERED_KEYSPACES", value "0-15";
+    /// Whose keyspace notifications and subscribers the cluster-port shows: all, or own for those
+    /// of this node, as in Redis Cluster
+    cluster_pubsub: PubSubScope = PubSubScope::All,
+        env "DRIFTLESS_CLUSTER_PUBSUB", value "SCOPE";
+    /// Let replicas answer READONLY clients on the cluster-port too, within max-staleness-ms
+    cluster_stale_reads: bool = flags.max_staleness_ms.is_some()
+        => "true if max-staleness-ms is set",
+        env "DRIFTLESS_CLUSTER_STALE_READS", value "BOOL";
+    /// Send maintenance notifications on the cluster-port even to go-redis before 9.22.0, which
+    /// takes them for replies, and to clients without a library name
+    force_maint_notifications: bool = false,
+        env "DRIFTLESS_FORCE_MAINT_NOTIFICATIONS", value "BOOL";
+    /// Let CLIENT LIST, KILL, UNBLOCK and TRACKING with REDIRECT cover the clients of all nodes,
+    /// except on the cluster-port. Use it behind a load balancer
+    cluster_wide_clients: bool = false,
+        env "DRIFTLESS_CLUSTER_WIDE_CLIENTS", value "BOOL";
+    /// Send no MOVING when this node is drained and stops. Use it behind a load balancer, which
+    /// that notification would lead clients around
+    withhold_moving: bool = false,
+        env "DRIFTLESS_WITHHOLD_MOVING", value "BOOL";
+    /// Bytes of memory for the commands and replies of all clients; 0: by memory
+    maxmemory_clients: Bytes = Bytes(0),
+        env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";
 
     [TIMING]
     /// Milliseconds between two heartbeats of a leader
@@ -344,112 +426,9 @@ Own {
     /// Milliseconds that a gossip probe waits for an answer; less than probe-ms
     probe_timeout_ms: u64 = (probe_ms * 2 / 5).max(1) => "2/5 of probe-ms",
         env "DRIFTLESS_PROBE_TIMEOUT_MS", value "MS", in MS;
-}
-}
-
-// Programs may build the structs above field by field, so new settings belong here.
-settings! { #[non_exhaustive] flags: ExtraFlags in EXTRA_ROWS =>
-
-/// Further settings of one node.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-Extras {
-    [NETWORK]
-    /// Port at which this node presents itself as a Sentinel; 0: none
-    sentinel_port: u16 = 0,
-        env "DRIFTLESS_SENTINEL_PORT", value "PORT", in PORT_OR_NONE;
-    [SECURITY]
-    /// DNS names or IP addresses, comma separated; a certificate counts as a node's only if it is
-    /// valid for one of them
-    tls_node_names: Vec<String> = Vec::new() => "any name",
-        env "DRIFTLESS_TLS_NODE_NAMES", value "NAME,..";
-    [NETWORK]
-    /// Host name or IP address that clients are sent to, instead of the address of this node
-    advertise_name: String,
-        env "DRIFTLESS_ADVERTISE_NAME", value "NAME";
-    /// Ports that clients are sent to, each with the port of this node behind it, as in
-    /// `docker run -p`
-    advertise_ports: PortMap = PortMap::default() => "none",
-        env "DRIFTLESS_ADVERTISE_PORTS", value "OUTER:INNER,..";
-    /// Compress what this node sends to other nodes
-    compress_links: bool = false,
-        env "DRIFTLESS_COMPRESS_LINKS", value "BOOL";
-    [BACKUPS]
-    /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the
-    /// disk has room; an explicit 0 also turns off flush-retention-s
-    retention_s: u32 = 0,
-        env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
-    /// Seconds for which `restore --last-flush` can undo a flush, as far as the disk has room
-    flush_retention_s: u32 = if flags.retention_s == Some(0) { 0 } else { 3_600 } => "3600",
-        env "DRIFTLESS_FLUSH_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
-    /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
-    backup_keep_daily: u32 = 0,
-        env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
-    /// Give no note or alert on a cluster whose scheduled backups have ended; one node is enough
-    allow_no_backups: bool = false,
-        env "DRIFTLESS_ALLOW_NO_BACKUPS", value "BOOL";
-    [CLUSTER]
-    /// When founders with empty data directories begin a cluster: unanimous, once all peers answer;
-    /// auto, at once; or explicit, after `driftless found`
-    founding: Founding = Founding::default(),
-        env "DRIFTLESS_FOUNDING", value "WHEN";
-    [NODE]
-    /// Join again with this data directory after `driftless ring remove`
-    rejoin: bool = false,
-        env "DRIFTLESS_REJOIN", value "BOOL";
-    /// Zone of this machine, or of all nodes in order. Unlike zone, it counts only while all nodes
-    /// that hold keys have one
-    machine_zone: Vec<String> = Vec::new() => "none",
-        env "DRIFTLESS_MACHINE_ZONE", value "ZONE,..";
-    [CLIENTS]
-    /// Threads that read, decrypt and write for Redis clients; 0: the engines do that themselves
-    io_threads: u8 = 0,
-        env "DRIFTLESS_IO_THREADS", value "COUNT", in 0..=128;
-    /// Keep the order of a connection's commands across partitions; this slows down pipelines
-    ordered_pipelines: bool = false,
-        env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";
-    /// Consensus keyspaces whose key names this node keeps in order, so that a page of KEYRANGE
-    /// costs only its own keys. This takes memory, and slows down the creation of keys
-    ordered_keyspaces: KeyspaceSet = KeyspaceSet::default() => "none",
-        env "DRIFTLESS_ORDERED_KEYSPACES", value "0-15";
-    /// Whose keyspace notifications and subscribers the cluster-port shows: all, or own for those
-    /// of this node, as in Redis Cluster
-    cluster_pubsub: PubSubScope = PubSubScope::All,
-        env "DRIFTLESS_CLUSTER_PUBSUB", value "SCOPE";
-    /// Let replicas answer READONLY clients on the cluster-port too, within max-staleness-ms
-    cluster_stale_reads: bool = false => "true if max-staleness-ms is set",
-        env "DRIFTLESS_CLUSTER_STALE_READS", value "BOOL";
-    /// Send maintenance notifications on the cluster-port even to go-redis before 9.22.0, which
-    /// takes them for replies, and to clients without a library name
-    force_maint_notifications: bool = false,
-        env "DRIFTLESS_FORCE_MAINT_NOTIFICATIONS", value "BOOL";
-    /// Let CLIENT LIST, KILL, UNBLOCK and TRACKING with REDIRECT cover the clients of all nodes,
-    /// except on the cluster-port. Use it behind a load balancer
-    cluster_wide_clients: bool = false,
-        env "DRIFTLESS_CLUSTER_WIDE_CLIENTS", value "BOOL";
-    /// Send no MOVING when this node is drained and stops. Use it behind a load balancer, which
-    /// that notification would lead clients around
-    withhold_moving: bool = false,
-        env "DRIFTLESS_WITHHOLD_MOVING", value "BOOL";
-    /// Bytes of memory for the commands and replies of all clients; 0: by memory
-    maxmemory_clients: Bytes = Bytes(0),
-        env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";
-    [TIMING]
     /// Milliseconds to which a leader shortens its lease while commits are quick. After a crash,
     /// writes wait for the end of the lease
     shortest_lease_ms: u64 = 100,
         env "DRIFTLESS_SHORTEST_LEASE_MS", value "MS", in MS;
-    [BACKUPS]
-    /// Server for s3:// addresses; without it, that in `AWS_ENDPOINT_URL`, or else Amazon S3
-    s3_endpoint: String,
-        env "DRIFTLESS_S3_ENDPOINT", value "URL";
-    [SECURITY]
-    /// Another token that lets a program read GET /metrics, while metrics-token is changed
-    accepted_metrics_token: String,
-        env "DRIFTLESS_ACCEPTED_METRICS_TOKEN", value "TOKEN", secret true;
-    [NETWORK]
-    /// Port for Redis clients; all other ports move along with it, and data-dir is ./data/portPORT
-    first_port: u16,
-        env "DRIFTLESS_FIRST_PORT", value "PORT", in 1..=u64::from(PortLayout::HIGHEST_FIRST);
 }
 }

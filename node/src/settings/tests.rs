@@ -146,6 +146,9 @@ fn sample(row: &Row) -> String {
         "a,b",
         "4096",
         "allkeys-lru",
+        "explicit",
+        "own",
+        "7000:6379",
     ];
     let fits = |text: &&str| Flags::default().put(row.name, text) == Ok(true);
     texts.into_iter().find(fits).expect("one of them fits each type").to_owned()
@@ -303,11 +306,10 @@ fn a_founder_does_not_advertise_loopback_to_other_machines() {
 #[test]
 fn a_setting_without_effect_is_named() {
     let warnings = |line: &str| {
-        let command = ExtraFlags::augment_args(Flags::augment_args(Command::new("serve")));
+        let command = Flags::augment_args(Command::new("serve"));
         let matches = command.no_binary_name(true).get_matches_from(line.split_whitespace());
-        let extras = Extras::check(&ExtraFlags::from_arg_matches(&matches).unwrap()).unwrap();
         let flags = Flags::from_arg_matches(&matches).unwrap().with_recipe().unwrap();
-        let outcome = Settings::check(&flags).unwrap().check_effects(&extras);
+        let outcome = Settings::check(&flags).unwrap().check_effects();
         outcome.map_or_else(|error| error.to_string(), |warnings| warnings.join("\n"))
     };
     for line in

@@ -52,7 +52,6 @@ pub(crate) enum Counted {
 
 /// The physical memory of a process, in bytes.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Memory {
     /// What the process has now.
     pub resident: u64,

@@ -28,7 +28,6 @@ pub enum Trust {
 
 /// How a client checks the certificate of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Check<'a> {
     /// An authority of the operating system has signed it, and it names the server.
     Public,

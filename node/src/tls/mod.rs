@@ -30,7 +30,7 @@ pub use refusal::with_remedy;
 
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
-use crate::settings::{ExtraFlags, Extras, Settings, TlsSettings};
+use crate::settings::{Settings, TlsSettings};
 use files::Configs;
 
 /// How long a connection may take to show its protocol. Nodes and TLS clients send first.
@@ -119,15 +119,10 @@ enum Protocol {
 impl Tls {
     /// Loads the files that the settings name.
     pub fn new(settings: &Settings) -> Result<Arc<Self>, NodeError> {
-        Self::with(settings, &Extras::check(&ExtraFlags::default())?)
-    }
-
-    /// Like [`Tls::new`], with further settings.
-    pub fn with(settings: &Settings, extras: &Extras) -> Result<Arc<Self>, NodeError> {
         let has_others = settings.shared.total_nodes > 1 || settings.membership.joined;
         let peer_names = settings.own.peers.iter().filter_map(|peer| remote_host(peer)).collect();
+        let node_names = node_names(&settings.tls, &settings.own.tls_node_names)?;
         let settings = settings.tls.clone();
-        let node_names = node_names(&settings, extras)?;
         let read = Stamps::of(&settings);
         let configs = files::load(&settings, &node_names)?;
         configs.check_as_client(settings.nodes && has_others)?;
@@ -394,17 +389,17 @@ impl Tls {
 /// The names that mark the certificate of a node.
 fn node_names(
     settings: &TlsSettings,
-    extras: &Extras,
+    names: &[String],
 ) -> Result<Vec<ServerName<'static>>, NodeError> {
     let wrong = |problem: String| NodeError::setting("tls-node-names", problem);
-    if !settings.nodes && !settings.clients && !extras.tls_node_names.is_empty() {
+    if !settings.nodes && !settings.clients && !names.is_empty() {
         return Err(wrong("it needs tls-nodes or tls-clients".to_owned()));
     }
     let parse = |name: &String| {
         ServerName::try_from(name.clone())
             .map_err(|_| wrong(format!("{name:?} is neither a DNS name nor an IP address")))
     };
-    extras.tls_node_names.iter().map(parse).collect()
+    names.iter().map(parse).collect()
 }
 
 /// The host in the address of a peer, unless it is this machine, whose name any certificate may

@@ -250,16 +250,22 @@ fn variables_lose_their_cr_but_a_directory_that_has_it_stays_in_use() {
     assert!(plain.exists() && !with_return.exists());
     drop(node);
 
-    // The directory of a release that has kept each CR.
+    // Earlier releases have kept the CR in the names of the directory and of the cluster.
     std::fs::rename(&plain, &with_return).unwrap();
+    let node = start(&variables);
+    assert_eq!(cli(&["get", "key"]), "new");
+    drop(node);
     let identity = with_return.join("node.toml");
     let stored = std::fs::read_to_string(&identity).unwrap();
-    assert!(stored.contains("\"shop\""), "{stored}");
-    std::fs::write(identity, stored.replace("\"shop\"", "\"shop\\r\"")).unwrap();
-    let mut beside = Command::new(env!("CARGO_BIN_EXE_driftless"));
-    let refusal = beside.env_clear().args(["serve", "--check", "--data-dir"]).arg(&plain).output();
-    let refusal = String::from_utf8(refusal.unwrap().stderr).unwrap();
-    assert!(refusal.contains("whose name ends with a CR"), "{refusal}");
-    let _node = start(&variables);
-    assert_eq!(cli(&["get", "key"]), "new");
+    std::fs::write(identity, stored.replace(r#""shop""#, r#""shop\r""#)).unwrap();
+    let check = |directory: &PathBuf| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_driftless"));
+        command.env_clear().envs(variables.clone()).args(["serve", "--check", "--data-dir"]);
+        let output = command.arg(directory).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let said = check(&with_return);
+    assert!(said.starts_with("cluster = shop\r\n"), "{said}");
+    let said = check(&plain);
+    assert!(said.contains("whose name ends with a CR"), "{said}");
 }

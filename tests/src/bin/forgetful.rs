@@ -22,6 +22,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     driftless::log::start(settings.own.log, &settings.own.log_level)?;
     driftless::engine::plant(Flaw::TransactionsNotCounted);
     let claim = Claim::new(&settings);
-    let node = driftless::node::run(settings, claim, std::future::pending(), |_, _| ());
+    let node = driftless::node::run(None, settings, claim, std::future::pending(), |_, _, _| ());
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(node)?)
 }

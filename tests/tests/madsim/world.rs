@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use driftless::net;
 use driftless::node;
-use driftless::settings::{ExtraFlags, Extras, Flags, Settings};
+use driftless::settings::{Flags, Settings};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::JoinHandle;
@@ -120,6 +120,8 @@ fn start(node: u32, count: u32) -> Simulated {
         total_nodes: Some(count),
         partitions: Some(4),
         engines: Some(2),
+        // The first node has no I/O threads.
+        io_threads: Some(node as u8 - 1),
         bind: Some(ip(node)),
         allow_open: Some(true),
         port: Some(CLIENT_PORT),
@@ -128,10 +130,6 @@ fn start(node: u32, count: u32) -> Simulated {
         ..Flags::default()
     };
     let settings = Settings::check(&flags).expect("the settings are right");
-    let mut more = ExtraFlags::default();
-    // The first node has no I/O threads.
-    more.io_threads = Some(node as u8 - 1);
-    let extras = Extras::check(&more).expect("the settings are right");
     let disks = NodeDisks::default();
     let ending = Arc::new(Mutex::new(None));
     let kept = disks.clone();
@@ -140,8 +138,7 @@ fn start(node: u32, count: u32) -> Simulated {
         let settings = settings.clone();
         let disks = disks.clone();
         let ending = ending.clone();
-        let running =
-            node::run_with(settings, extras.clone(), disks, net::stop_signal(), |_, _, _| ());
+        let running = node::run(None, settings, disks, net::stop_signal(), |_, _, _| ());
         async move {
             let ended = match running.await {
                 Ok(()) => "stopped".to_owned(),

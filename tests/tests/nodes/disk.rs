@@ -104,7 +104,7 @@ fn run(
 ) -> Result<(), NodeError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime can be built").block_on(async {
-        let running = node::run(settings, disks, stop, |_, _| ());
+        let running = node::run(None, settings, disks, stop, |_, _, _| ());
         tokio::time::timeout(PATIENCE, running).await.expect("the node does not hang")
     })
 }

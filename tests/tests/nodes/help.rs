@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use driftless::settings::all_rows;
+use driftless::settings::ROWS;
 use driftless_tests::cluster::{Cluster, binary};
 
 use crate::cli::session;
@@ -15,7 +15,7 @@ fn run(line: &str) -> Result<String, String> {
 }
 
 fn count_settings(help: &str) -> usize {
-    all_rows().filter(|row| help.contains(&format!("\n      --{} ", row.name))).count()
+    ROWS.iter().filter(|row| help.contains(&format!("\n      --{} ", row.name))).count()
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn serve_shows_a_dozen_settings_or_all_under_headings() {
     assert_eq!(count_settings(&run("serve -h").unwrap()), 12);
     let long = run("serve --help").unwrap();
     let (_, below_headings) = long.split_once("\nFounding a cluster:").unwrap();
-    assert_eq!(count_settings(below_headings), all_rows().count());
+    assert_eq!(count_settings(below_headings), ROWS.iter().count());
     let mut above = long.split_once("--tls-node-names").unwrap().0.lines();
     assert_eq!(above.rfind(|line| line.starts_with(char::is_uppercase)), Some("Security:"));
 }

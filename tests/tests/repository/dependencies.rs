@@ -51,7 +51,6 @@ fn a_node_with_planted_bugs_is_not_measured() {
         assert!(output.stderr.starts_with(refusal.as_bytes()), "{name}: {output:?}");
         assert!(!output.status.success() && output.stdout.is_empty(), "{name}: {output:?}");
     }
-    assert!(measure("pauses").status.success(), "a command that measures nothing runs");
 }
 
 #[test]

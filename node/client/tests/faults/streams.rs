@@ -169,22 +169,6 @@ fn a_watch_ends_when_the_next_changes_are_compacted() {
 }
 
 #[test]
-#[expect(deprecated, reason = "a program for an earlier release")]
-fn a_watch_by_its_former_name_has_the_former_error() {
-    run(async {
-        let fakes = cluster(1).await;
-        let dropped = || Err(Status::out_of_range("begins at 90"));
-        fakes[0].script().watches =
-            [vec![dropped()], vec![response(vec![], Some(4)), dropped()]].into();
-        let client = connect(&fakes, 3).await;
-        let watch = || client.watch_after(Watched::Key(b"k".to_vec()), at(3));
-        let error = Error::Forgotten("begins at 90".to_owned());
-        assert_eq!(watch().await.err(), Some(error.clone()));
-        assert_eq!(watch().await.expect("it begins").next().await, Some(Err(error)));
-    });
-}
-
-#[test]
 fn a_watch_without_a_reachable_node_loses_nothing() {
     run(async {
         let fakes = cluster(1).await;

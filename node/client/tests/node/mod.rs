@@ -74,11 +74,13 @@ fn serve(settings: Settings, stopped: oneshot::Receiver<()>, ready: std::sync::m
         Ok(())
     };
     let claim = Claim::new(&settings);
-    let tell = move |_: &Settings, _: &_| {
-        let _ = ready.send(());
+    let tell = move |stage, _: &Settings, _: &_| {
+        if stage == driftless::node::Stage::Serving {
+            let _ = ready.send(());
+        }
     };
     let ended = runtime.expect("a runtime can be built").block_on(driftless::node::run(
-        settings, claim, stop, tell,
+        None, settings, claim, stop, tell,
     ));
     if let Err(error) = ended {
         eprintln!("{error}");

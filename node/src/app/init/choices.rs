@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless::settings::{Flags, Row, all_rows, nearest};
+use driftless::settings::{Flags, ROWS, Row, nearest};
 use driftless_core::ring::Setting;
 use serde::Deserialize;
 use toml::Value;
@@ -127,7 +127,7 @@ pub(crate) fn is_derived(row: &Row) -> bool {
 
 /// The setting that a variable gives, by its usual name or with the prefix.
 pub(crate) fn row_of_variable(name: &str) -> Option<&'static Row> {
-    all_rows().find(|row| row.variable == name || prefixed(row.variable) == name)
+    ROWS.iter().find(|row| row.variable == name || prefixed(row.variable) == name)
 }
 
 /// The value of a setting among variables.
@@ -137,7 +137,7 @@ pub(crate) fn setting_in<'a>(variables: &'a Variables, setting: &str) -> Option<
 }
 
 fn row_named(name: &str) -> Option<&'static Row> {
-    all_rows().find(|row| row.name == name)
+    ROWS.iter().find(|row| row.name == name)
 }
 
 fn text_of(value: &Value) -> Option<String> {

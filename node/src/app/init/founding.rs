@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use driftless::link;
-use driftless::settings::{ExtraFlags, Extras, Flags};
+use driftless::settings::Flags;
 use driftless::tls::Pem;
 
 use super::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
@@ -133,13 +133,12 @@ pub(crate) fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
         tls_ca: Some(folder.path(TRUSTED)),
         ..Flags::default()
     };
-    let extras = Extras::check(&ExtraFlags::default())?;
     // The port for nodes is closed to operators. Nodes that were added are asked too, because they
     // may hold a cluster whose founders have lost their disks.
     let address = |node: &Node| node.host.for_clients(plan.ports().http);
     let addresses = plan.nodes().iter().map(address).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let outcome = runtime.block_on(link::found(&flags, &extras, addresses));
+    let outcome = runtime.block_on(link::found(&flags, addresses));
     // The lookup of a name may hang.
     runtime.shutdown_background();
     outcome.map_err(|error| advice::about_silence(&error.to_string(), plan).into())

@@ -4,7 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use driftless::settings::{ExtraFlags, Extras, is_host_name};
+use driftless::settings::{check_host_name, is_host_name};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -99,9 +99,7 @@ pub(crate) fn name(text: &str) -> Result<String, String> {
     if !is_host_name(&name) || name.ends_with('.') {
         return Err(advice_for(text).to_owned());
     }
-    let mut flags = ExtraFlags::default();
-    flags.advertise_name = Some(name.clone());
-    Extras::check(&flags).map_err(|error| error.to_string())?;
+    check_host_name(&name).map_err(|error| error.to_string())?;
     Ok(name)
 }
 

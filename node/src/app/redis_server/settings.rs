@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use driftless::link::Newcomer;
-use driftless::settings::{Bytes, ClientCertificates, Extras, Flags, Settings, all_rows};
+use driftless::settings::{Bytes, ClientCertificates, Flags, ROWS, Settings};
 use driftless::{NodeError, disk};
 use driftless_core::config::Fsync;
 use driftless_core::room::parse_bytes;
@@ -18,19 +18,18 @@ pub(super) async fn of(
     users: &Users,
     data_dir: PathBuf,
     is_stored: bool,
-) -> Result<(Settings, Extras), Failure> {
-    let (flags, mut extra) = Flags::from_variables(|variable| {
-        let row = all_rows().find(|row| row.variable == variable)?;
+) -> Result<Settings, Failure> {
+    let flags = Flags::from_variables(|variable| {
+        let row = ROWS.iter().find(|row| row.variable == variable)?;
         config.setting(row.name).map(str::to_owned)
     })?;
-    // Redis counts its main thread too.
-    extra.io_threads = Some(config.number::<u8>("io-threads") - 1);
-    extra.maxmemory_clients = Some(Bytes(client_memory(config)?));
-    let extras = Extras::check(&extra)?;
     let flags = Flags {
         data_dir: Some(data_dir),
         fsync: Some(fsync(config)),
         password: users.password.clone(),
+        // Redis counts its main thread too.
+        io_threads: Some(config.number::<u8>("io-threads") - 1),
+        maxmemory_clients: Some(Bytes(client_memory(config)?)),
         cluster_port: Some(0),
         lines_port: Some(0),
         http_port: Some(0),
@@ -40,13 +39,13 @@ pub(super) async fn of(
     let kept = if is_stored { disk::recall(&flags)? } else { None };
     let mut settings = match kept {
         Some((flags, membership)) => Settings { membership, ..Settings::check_founded(&flags)? },
-        None => Newcomer::with(&flags, &extras).map_err(by_directive)?.settle().await?,
+        None => Newcomer::new(&flags).map_err(by_directive)?.settle().await?,
     };
     // The node only shows these: it gets its sockets from `listeners`.
     let port = config.number("port");
     settings.clients_at.set_port(if port > 0 { port } else { config.number("tls-port") });
     settings.own.gossip_port = 0;
-    Ok((settings, extras))
+    Ok(settings)
 }
 
 /// Names the directive in an error of a file for TLS, where the node names its own setting.

@@ -33,9 +33,6 @@ pub(crate) struct BigKey {
     /// Number of values of 1 MB
     #[arg(long, default_value_t = 700)]
     values: u64,
-    /// A flag of release 0.1, without effect
-    #[arg(long = "spare-core", hide = true)]
-    _spare_core: bool,
 }
 
 const HEADINGS: [&str; 6] =

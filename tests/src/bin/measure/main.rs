@@ -154,12 +154,6 @@ enum Command {
     KeyRange(key_range::KeyRange),
     /// Measures a KNN query beside the speed of memory, and the slowest PING meanwhile.
     Vectors(vectors::Vectors),
-    /// A command of release 0.1, which has nothing left to check.
-    #[command(hide = true)]
-    Pauses {
-        #[arg(long = "seconds")]
-        _seconds: Option<u64>,
-    },
     /// Uses lists and sorted sets as queues while leaders are killed: every element is taken once.
     Queue(presets::Queue),
     /// Compares the memory and the processor time of collections with those of redis-server.
@@ -219,7 +213,6 @@ impl Command {
             | Self::S3(_)
             | Self::Follow(_)
             | Self::FullSource(_)
-            | Self::Pauses { .. }
             | Self::SameAsRedis(_)
             | Self::SameLua(_)
             | Self::Hold(_)
@@ -286,10 +279,6 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Follow(arguments) => follow::run(&arguments),
         Command::FullSource(preset) => preset.run(),
         Command::BigKey(arguments) => big_key::run(&arguments),
-        Command::Pauses { .. } => {
-            println!("pauses of a machine fail no measurement, so this command does nothing");
-            Ok(())
-        }
         Command::Ipv6 => machine::ipv6(),
         Command::Certificates => machine::certificates(),
         Command::Examples(examples) => examples.run(),

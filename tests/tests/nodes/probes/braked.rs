@@ -7,8 +7,8 @@ use std::thread::JoinHandle;
 
 use driftless::NodeError;
 use driftless::disk::{Claim, Disk, Disks, Found, recall};
-use driftless::node::run_with;
-use driftless::settings::{ExtraFlags, Extras, Flags, Settings};
+use driftless::node;
+use driftless::settings::{Flags, Settings};
 use driftless_core::{EngineId, FileContent, FileId};
 use driftless_tests::cluster::{Cluster, until};
 use tokio::sync::oneshot;
@@ -34,6 +34,7 @@ impl Braked {
     pub(crate) fn replace(cluster: &mut Cluster, at: usize, flags: Flags, io_threads: u8) -> Self {
         assert_eq!(cluster.stop(at), Some(0));
         let flags = Flags {
+            io_threads: Some(io_threads),
             data_dir: Some(cluster.data_dir(at)),
             port: Some(cluster.address(at).port()),
             gossip_port: Some(cluster.nodes_address(at).port()),
@@ -50,9 +51,6 @@ impl Braked {
         let mut settings = Settings { membership, ..Settings::check_founded(&flags).unwrap() };
         // No flag can ask for this at a free port.
         settings.http_with_nodes = settings.own.mixed_port;
-        let mut more = ExtraFlags::default();
-        more.io_threads = Some(io_threads);
-        let extras = Extras::check(&more).unwrap();
         let reads = Arc::<Brake>::default();
         let syncs = Arc::<Brake>::default();
         reads.apply();
@@ -68,7 +66,7 @@ impl Braked {
             let stopped = async { stopped.await.map_err(io::Error::other) };
             runtime
                 .unwrap()
-                .block_on(run_with(settings, extras, disks, stopped, |_, _, _| ()))
+                .block_on(node::run(None, settings, disks, stopped, |_, _, _| ()))
                 .unwrap();
         });
         reads.await_caller();
