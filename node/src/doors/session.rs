@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use driftless_core::command::connection::is_password;
 
 use super::context::Context;
 use crate::bounds::Bounds;
@@ -157,18 +158,7 @@ pub(super) fn with_ack(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
 /// Whether the headers have the password of the settings. That can be checked without the users.
 pub(super) fn has_password(headers: &HeaderMap, password: &str) -> bool {
     let given = login(headers).ok().flatten();
-    given.is_some_and(|it| is_password(it.password.as_bytes(), password))
-}
-
-/// Whether a client has given the password of the settings. Either may have kept the CR of its
-/// file.
-pub(super) fn is_password(given: &[u8], of_settings: &str) -> bool {
-    // Digests keep the time from telling the password.
-    let hash = |password: &[u8]| {
-        let trimmed = password.strip_suffix(b"\r").filter(|rest| !rest.is_empty());
-        ring::digest::digest(&ring::digest::SHA256, trimmed.unwrap_or(password))
-    };
-    hash(given).as_ref() == hash(of_settings.as_bytes()).as_ref()
+    given.is_some_and(|it| is_password(it.password.as_bytes(), password.as_bytes()))
 }
 
 /// The login in a header, by Basic or Bearer authentication.

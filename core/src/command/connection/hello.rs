@@ -345,7 +345,7 @@ fn admit<'a>(user: &[u8], password: &[u8], facts: &Facts<'a>) -> Verdict<'a> {
 
 /// Whether a client has given the password of the settings. Either may come from a file with CRLF,
 /// and have kept its CR.
-pub(crate) fn is_password(given: &[u8], of_settings: &[u8]) -> bool {
+pub fn is_password(given: &[u8], of_settings: &[u8]) -> bool {
     same(without_return(given), without_return(of_settings))
 }
 

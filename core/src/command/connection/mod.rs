@@ -45,8 +45,8 @@ pub use facts::{
     ClientCounts, Facts, KeyspaceFacts, Measured, Process, ReplicaFacts, TrackingCounts,
 };
 pub use figures::merge_info;
-pub use hello::{Login, selected};
-pub(crate) use hello::{WRONG_LOGIN, is_password};
+pub(crate) use hello::WRONG_LOGIN;
+pub use hello::{Login, is_password, selected};
 pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
 pub(crate) use role::{Role, merge_roles};

@@ -6,13 +6,12 @@
 
 use std::fmt::Write as _;
 
-use driftless_core::command::connection::{VERSION, selected};
+use driftless_core::command::connection::{VERSION, is_password, selected};
 use driftless_core::command::spec::flag::{ADMIN, BLOCKING, READONLY};
 use driftless_core::command::{Counting, Scope, resolve};
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, Proto, Reply, STRANGER_BULK, parse};
 
 use super::{Cause, Conversation, Dialect, Door, Guest, Lobby, Replied, Urgency};
-use crate::doors::session::is_password;
 use crate::net::Prelude;
 use crate::status::Reading;
 
@@ -218,7 +217,7 @@ impl Client<'_> {
     /// Whether that is the login of the settings.
     fn knows(&self, user: &[u8], password: &[u8]) -> bool {
         let Some(own) = &self.lobby.settings.own.password else { return false };
-        user == b"default" && is_password(password, own)
+        user == b"default" && is_password(password, own.as_bytes())
     }
 
     fn hello(&mut self, proto: Proto, reply: &mut Reply<'_>) {
