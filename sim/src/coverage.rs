@@ -122,13 +122,11 @@ pub enum Situation {
     ThirdSilent,
     /// Messages arrive again after a change of term, process, voters or partitions.
     MessagesEchoed,
-    /// No run reaches this. It remains for programs that name it.
-    Drilled,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 57] = [
+    pub const ALL: [Self; 56] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -185,7 +183,6 @@ impl Situation {
         Self::FollowerTroubled,
         Self::ThirdSilent,
         Self::MessagesEchoed,
-        Self::Drilled,
     ];
 }
 
@@ -256,8 +253,7 @@ impl Coverage {
 
     /// The names of the situations, rare states, kinds of requests and windows whose count is 0.
     pub fn never_reached(&self) -> Vec<String> {
-        let situations = self.iter().filter(|(it, _)| *it != Situation::Drilled);
-        let situations = situations.map(|(it, count)| (format!("{it:?}"), count));
+        let situations = self.iter().map(|(it, count)| (format!("{it:?}"), count));
         let states = self.rare_states().map(|(it, count)| (format!("{it:?}"), count));
         let all = situations.chain(states).chain(self.3.named()).chain(self.4.named());
         all.filter(|(_, count)| *count == 0).map(|(name, _)| name).collect()

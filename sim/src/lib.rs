@@ -10,7 +10,6 @@
 mod calls;
 pub mod check;
 pub mod clock;
-mod compat;
 mod connections;
 pub mod coverage;
 pub mod disk;

@@ -147,9 +147,11 @@ pub struct DiskSettings {
     pub latency: Time,
     /// How much longer a usual sync may take.
     pub spread: Time,
-    /// Syncs in 10,000 that take a hundred times as long. The digits from a million on are
-    /// the setting `snapshot_sync`, in microseconds.
+    /// Syncs in 10,000 that take a hundred times as long.
     pub hiccups: u64,
+    /// The extra time of each sync of a snapshot. Unless it is 0, the disk has the threads of a
+    /// node: syncs overlap, and a running engine may read files.
+    pub snapshot_sync: Time,
     /// Bytes written in a millisecond.
     pub bytes: u64,
     /// Whether a power cut tears sectors, or only loses unsynced bytes.
@@ -199,10 +201,27 @@ pub struct Workload {
     pub permanent_keys: u64,
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
-    /// Commands in 100 that are transactions. The digits above the last three hold the settings
-    /// `crossing`, `atomic_multi_key`, `timers`, `cluster_wide`, `shortages`, `whole_driver`,
-    /// `documents`, `search` and `ordered_names`.
+    /// Commands in 100 that are transactions within a partition.
     pub transactions: u64,
+    /// Number of further clients whose transactions cross partitions.
+    pub crossing: u64,
+    /// Whether those expect MSET, MGET and DEL to be atomic outside MULTI too.
+    pub atomic_multi_key: bool,
+    /// Whether a further client sets TTLs and reads them, in transactions and scripts too.
+    pub timers: bool,
+    /// Whether all nodes have `cluster-wide-clients`. Beside any usual clients, further ones then
+    /// list, kill and unblock each other, and redirect their invalidations.
+    pub cluster_wide: bool,
+    /// Whether engines pretend to lack memory, room or a permit, while faults go on.
+    pub shortages: bool,
+    /// Whether engines get all inputs that a node gives them, such as those of its own connections.
+    pub whole_driver: bool,
+    /// Whether the clients of the model use JSON documents too.
+    pub documents: bool,
+    /// Whether further clients define search indexes, and write and search their keys.
+    pub search: bool,
+    /// Whether most nodes keep the names of the model's keys in order.
+    pub ordered_names: bool,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
     /// Number of clients that change many keys at once, in a keyspace of their own, and watch them.
@@ -246,33 +265,6 @@ pub struct Workload {
     pub patience: Time,
     /// What further clients do in eventual keyspaces, if there are any.
     pub eventual: Option<EventualWorkload>,
-}
-
-/// The settings in [`Workload::transactions`]. Programs build a `Workload` field by field, so it
-/// cannot get further fields.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TransactionMix {
-    /// Commands in 100 of the usual clients that are transactions within a partition.
-    pub(crate) share: u64,
-    /// Number of further clients whose transactions cross partitions.
-    pub(crate) crossing: u64,
-    /// Whether those expect MSET, MGET and DEL to be atomic outside MULTI too.
-    pub(crate) atomic_multi_key: bool,
-    /// Whether a further client sets TTLs and reads them, in transactions and scripts too.
-    pub(crate) timers: bool,
-    /// Whether all nodes have `cluster-wide-clients`. Beside any usual clients, further ones then
-    /// list, kill and unblock each other, and redirect their invalidations.
-    pub(crate) cluster_wide: bool,
-    /// Whether engines pretend to lack memory, room or a permit, while faults go on.
-    pub(crate) shortages: bool,
-    /// Whether engines get all inputs that a node gives them, such as those of its own connections.
-    pub(crate) whole_driver: bool,
-    /// Whether the clients of the model use JSON documents too.
-    pub(crate) documents: bool,
-    /// Whether further clients define search indexes, and write and search their keys.
-    pub(crate) search: bool,
-    /// Whether most nodes keep the names of the model's keys in order.
-    pub(crate) ordered_names: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -368,6 +360,7 @@ impl Options {
                 latency: MS,
                 spread: MS,
                 hiccups: 0,
+                snapshot_sync: 0,
                 bytes: 200_000,
                 tearing: true,
                 keeps_unsynced: false,
@@ -444,6 +437,15 @@ impl Workload {
             permanent_keys: 0,
             waits: 0,
             transactions: 0,
+            crossing: 0,
+            atomic_multi_key: false,
+            timers: false,
+            cluster_wide: false,
+            shortages: false,
+            whole_driver: false,
+            documents: false,
+            search: false,
+            ordered_names: false,
             collections: 0,
             watchers: 0,
             subscribers: 0,
@@ -466,68 +468,6 @@ impl Workload {
             patience: 8 * SECOND,
             eventual: None,
         }
-    }
-
-    /// Whether the clients of the model use JSON documents too.
-    pub fn has_documents(&self) -> bool {
-        self.transaction_mix().documents
-    }
-
-    /// Whether further clients define search indexes, and write and search their keys.
-    pub fn has_search(&self) -> bool {
-        self.transaction_mix().search
-    }
-
-    pub(crate) fn transaction_mix(&self) -> TransactionMix {
-        TransactionMix {
-            share: self.transactions % 1_000,
-            crossing: self.transactions / 1_000 % 1_000,
-            atomic_multi_key: self.transactions / 1_000_000 % 10 == 1,
-            timers: self.transactions / 10_000_000 % 10 == 1,
-            cluster_wide: self.transactions / 100_000_000 % 10 == 1,
-            shortages: self.transactions / 1_000_000_000 % 10 == 1,
-            whole_driver: self.transactions / 10_000_000_000 % 10 == 1,
-            documents: self.transactions / 100_000_000_000 % 10 == 1,
-            search: self.transactions / 1_000_000_000_000 % 10 == 1,
-            ordered_names: self.transactions / 10_000_000_000_000 % 10 == 1,
-        }
-    }
-
-    pub(crate) fn change_transaction_mix(&mut self, change: impl FnOnce(&mut TransactionMix)) {
-        let mut mix = self.transaction_mix();
-        change(&mut mix);
-        self.transactions = mix.share.min(100)
-            + mix.crossing.min(999) * 1_000
-            + u64::from(mix.atomic_multi_key) * 1_000_000
-            + u64::from(mix.timers) * 10_000_000
-            + u64::from(mix.cluster_wide) * 100_000_000
-            + u64::from(mix.shortages) * 1_000_000_000
-            + u64::from(mix.whole_driver) * 10_000_000_000
-            + u64::from(mix.documents) * 100_000_000_000
-            + u64::from(mix.search) * 1_000_000_000_000
-            + u64::from(mix.ordered_names) * 10_000_000_000_000;
-    }
-}
-
-impl DiskSettings {
-    const PACKED: u64 = 1_000_000;
-
-    pub(crate) fn hiccup_rate(&self) -> u64 {
-        self.hiccups % Self::PACKED
-    }
-
-    pub(crate) fn set_hiccup_rate(&mut self, rate: u64) {
-        self.hiccups = self.hiccups - self.hiccup_rate() + rate.min(10_000);
-    }
-
-    /// The extra time of each sync of a snapshot. Unless it is 0, the disk has the threads of a
-    /// node: syncs overlap, and a running engine may read files.
-    pub(crate) fn snapshot_sync(&self) -> Time {
-        self.hiccups / Self::PACKED * 1_000
-    }
-
-    pub(crate) fn set_snapshot_sync(&mut self, time: Time) {
-        self.hiccups = self.hiccup_rate() + time.min(3_600 * SECOND) / 1_000 * Self::PACKED;
     }
 }
 

@@ -1,8 +1,8 @@
 //! The memory of a node, split into a share for each holder.
 //!
 //! The driver derives a [`Budget`] from the memory of its process, and gives each engine its part
-//! in [`EngineConfig::budget`](crate::config::EngineConfig::budget). Each holder counts its own bytes, keeps them within its
-//! share, and notes the sum in the [`Books`].
+//! in [`EngineConfig::budget`](crate::config::EngineConfig::budget). Each holder counts its own
+//! bytes, keeps them within its share, and notes the sum in the [`Books`].
 //!
 //! **Invariant: the shares add up to less than the process may use, and no holder exceeds its share
 //! by more than one item of bounded size.** Large items take turns on one allowance of the node, so

@@ -13,8 +13,8 @@ impl Engine {
     }
 
     /// How far the log is synced. The driver may store that beside the log at any time, without a
-    /// sync, for [`EngineConfig::synced_end`](crate::config::EngineConfig::synced_end). With `None`,
-    /// an earlier value still holds.
+    /// sync, for [`EngineConfig::synced_end`](crate::config::EngineConfig::synced_end). With
+    /// `None`, an earlier value still holds.
     pub fn synced_end(&self) -> Option<SyncedEnd> {
         self.shared.wal.synced_end()
     }

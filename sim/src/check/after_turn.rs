@@ -7,7 +7,6 @@ use super::export_fits::Past;
 use super::log_matching::LogMatching;
 use super::losses::Losses;
 use super::observe::Observed;
-use super::replay::Replay;
 use super::reply_matches_commit::ReplyMatchesCommit;
 use super::{
     Checkers, applied_monotonic, best_copy_leads, commit_is_final, committed_immutable,
@@ -20,7 +19,6 @@ use crate::rare::Rare;
 /// The checkers that read the bytes of entries.
 struct Readers<'a> {
     replies: &'a mut ReplyMatchesCommit,
-    replay: Option<&'a mut Replay>,
     losses: &'a mut Losses,
     past: &'a mut Past,
 }
@@ -53,7 +51,7 @@ impl Checkers {
         let replies = &mut self.replies;
         let losses = &mut self.losses;
         let past = &mut self.exports.past;
-        let readers = &mut Readers { replies, replay: self.replay.as_mut(), losses, past };
+        let readers = &mut Readers { replies, losses, past };
         follow_log(&change, partition, &mut self.log_matching, readers, found);
         take_note(&change, &mut partition.replicas[place]);
         if old.role == Role::Leader && new.state.role != Role::Leader {
@@ -175,9 +173,6 @@ fn follow_log(
         if partition.committed.get(index.0 as usize - 1).is_none_or(is_other) {
             readers.past.entered(found.at, (partition.id, index, term), bytes);
             readers.replies.entered(partition.id, index, term, bytes);
-            if let Some(replay) = &mut readers.replay {
-                replay.entered(index, term, bytes);
-            }
         }
     }
 }
@@ -249,9 +244,6 @@ fn follow_commit(
         let term = entry.map(|(term, _)| term).or(mirrored);
         readers.past.committed(found.at, (partition.id, index, term.unwrap_or_default()));
         readers.replies.committed(partition.id, index, term.unwrap_or_default(), term.is_some());
-        if let Some(replay) = &mut readers.replay {
-            replay.committed(index, term.unwrap_or_default(), found);
-        }
     }
     if partition.commit() > known {
         readers.losses.committed(found.at, partition.id, partition.commit());

@@ -1,9 +1,8 @@
 //! Hooks for what clients send and receive.
 
-use driftless_core::{NodeId, ReplicaView};
+use driftless_core::NodeId;
 
 use super::history::{Call, OperationId, Reply};
-use super::replay::SentCommand;
 use super::wait_is_true::Claim;
 use super::wall_clocks::Clocks;
 use super::{Checkers, Moment, Violation, reply_matches_commit};
@@ -110,35 +109,9 @@ impl Checkers {
         self.linearizable.completed(id, &self.history, &self.replies, &mut self.found);
     }
 
-    /// A client sends a command of any kind.
-    pub fn command_sent(&mut self, at: Moment, command: &SentCommand<'_>) {
-        if let Some(replay) = &mut self.replay {
-            replay.sent(at, command);
-        }
-    }
-
-    /// The answer to the oldest command of a client leaves a node. `answer`: its elements.
-    pub fn command_answered(&mut self, at: Moment, client: u32, answer: &[Reply]) {
-        self.found.at = at;
-        if let Some(replay) = &mut self.replay {
-            replay.answered(client, answer, &mut self.found);
-        }
-    }
-
-    /// Compares the keys of a replica with the model. Values of keys that begin with `but` may
-    /// differ, since memory corruption hits them.
-    pub fn compare_keys(&mut self, view: &ReplicaView<'_>, but: char) {
-        if let Some(replay) = &self.replay {
-            replay.compare(view, but, &mut self.found);
-        }
-    }
-
     /// A client has disconnected, and gets no more answers.
     pub fn gone(&mut self, client: u32) {
         self.waits.gone(client);
-        if let Some(replay) = &mut self.replay {
-            replay.gone(client);
-        }
         for id in self.waiting.remove(&client).unwrap_or_default() {
             self.history.gone(id);
         }

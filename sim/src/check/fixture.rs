@@ -78,7 +78,6 @@ impl Fixture {
             recover_every: 1,
             fsync: Fsync::Always,
             may_lose_writes,
-            replays: false,
             search_steps: 1_000_000,
         };
         let fake = || FakeReplica {

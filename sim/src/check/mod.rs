@@ -24,7 +24,6 @@ mod consensus;
 #[cfg(test)]
 mod fixture;
 pub mod hash;
-#[doc(hidden)]
 pub mod model;
 mod replica_events;
 pub(crate) mod resp;
@@ -55,14 +54,12 @@ use liveness::Heal;
 use log_matching::LogMatching;
 use membership_lattice::MembershipLattice;
 use promise_is_durable::PromiseIsDurable;
-use replay::Replay;
 use reply_matches_commit::ReplyMatchesCommit;
 use ttl_bounds::TtlBounds;
 use users_known::UsersKnown;
 use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
-pub use crate::compat::check::*;
 pub use answers::{
     acl_enforced, appended_once, as_documented, as_modelled, bounded, cache_is_fresh, delivered,
     error_fits, evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment,
@@ -132,10 +129,6 @@ pub struct Setup {
     pub fsync: Fsync,
     /// Whether power cuts may lose acknowledged writes.
     pub may_lose_writes: bool,
-    /// For programs of earlier releases: whether the former checker `Replay` runs. It needs a
-    /// single partition, and calls of [`Checkers::command_sent`] and [`Checkers::command_answered`]
-    /// for all commands. The simulator itself uses [`as_modelled`] instead.
-    pub replays: bool,
     /// The most steps of the search for a linearization, for each key.
     pub search_steps: u64,
 }
@@ -200,8 +193,6 @@ pub struct Checkers {
     waits: WaitIsTrue,
     /// The changes that watching clients should see; `None` if no client watches.
     watched_changes: Option<WatchedChanges>,
-    /// The replay against a model, if all commands are recorded.
-    replay: Option<Replay>,
     losses: losses::Losses,
     exports: export_fits::ExportFits,
     /// What the nodes may evict.
@@ -244,7 +235,6 @@ impl Checkers {
             permissions: AclEnforced::default(),
             waits: WaitIsTrue::default(),
             watched_changes: None,
-            replay: setup.replays.then(Replay::new),
             losses: losses::Losses::default(),
             exports: <_>::default(),
             policy: Policy::NoEviction,
@@ -264,9 +254,6 @@ impl Checkers {
     pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.ttl_bounds.clock_shows(at, node, wall);
         self.exports.past.clock_shows(at, wall);
-        if let Some(replay) = &mut self.replay {
-            replay.unix_times.clock_shows(at, node, wall);
-        }
     }
 
     /// New partitions have taken over.

@@ -316,7 +316,7 @@ impl Connections {
             // A run without a workload is a scenario, whose clients may select those keyspaces.
             follows_logs: workload.modelled + workload.caches > 0
                 || workload.mixed_commands
-                || workload.has_search()
+                || workload.search
                 || workload.clients == 0,
         }
     }

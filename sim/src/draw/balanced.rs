@@ -8,5 +8,5 @@ use crate::options::Options;
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     let is_wanted = chance.chance(1, 3) && workload.modelled == 0 && !super::clears_all(workload);
-    workload.change_transaction_mix(|mix| mix.cluster_wide = is_wanted);
+    workload.cluster_wide = is_wanted;
 }

@@ -20,6 +20,6 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     }
     let workload = &mut options.workload;
     workload.backups = workload.backups.max(chance.chance(1, 6).into());
-    workload.change_transaction_mix(|mix| mix.crossing = chance.between(3, 5));
-    workload.change_transaction_mix(|mix| mix.atomic_multi_key = chance.chance(1, 3));
+    workload.crossing = chance.between(3, 5);
+    workload.atomic_multi_key = chance.chance(1, 3);
 }

@@ -35,6 +35,6 @@ fn cost_of_a_second(options: &Options) -> u64 {
     let usual = workload.clients as u64 * workload.burst * (40 * MS) / workload.think;
     let eventual = workload.eventual.map(|it| it.clients as u64 * (700 * MS) / it.think);
     let others = 10 * (workload.modelled + workload.caches + workload.backups);
-    let others = (others + 4 * workload.workers) as u64 + 3 * workload.transaction_mix().crossing;
+    let others = (others + 4 * workload.workers) as u64 + 3 * workload.crossing;
     cluster + ring.unwrap_or(0) + usual + eventual.unwrap_or(0) + others
 }

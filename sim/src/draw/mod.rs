@@ -131,17 +131,14 @@ fn draw_features(root: Seed, options: &mut Options) {
     crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
     timers::draw(&mut Chance::new(root, stream::TIMERS), options);
     balanced::draw(&mut Chance::new(root, stream::BALANCED), options);
-    let has_shortages = Chance::new(root, stream::SHORTAGES).chance(1, 4);
-    options.workload.change_transaction_mix(|mix| mix.shortages = has_shortages);
+    options.workload.shortages = Chance::new(root, stream::SHORTAGES).chance(1, 4);
     small::draw(&mut Chance::new(root, stream::SMALL), options);
-    let whole_driver = Chance::new(root, stream::WHOLE_DRIVER).chance(1, 3);
-    options.workload.change_transaction_mix(|mix| mix.whole_driver = whole_driver);
-    let documents =
+    options.workload.whole_driver = Chance::new(root, stream::WHOLE_DRIVER).chance(1, 3);
+    options.workload.documents =
         Chance::new(root, stream::DOCUMENTS).chance(1, 3) && options.workload.modelled > 0;
-    options.workload.change_transaction_mix(|mix| mix.documents = documents);
     searches::draw(&mut Chance::new(root, stream::SEARCHES), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
-    options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));
+    options.disk.snapshot_sync = pick(overlap, &[0, MS / 20, MS, 8 * MS]);
 }
 
 /// The configuration of a seed with a planted bug. All else is as without it.
@@ -356,6 +353,7 @@ fn draw_disk(chance: &mut Chance) -> DiskSettings {
         latency: pick(chance, &[MS / 20, MS / 2, 2 * MS, 8 * MS]),
         spread: pick(chance, &[MS / 20, MS, 10 * MS]),
         hiccups: sometimes(chance, &[20, 200]),
+        snapshot_sync: 0,
         bytes: 200_000,
         tearing: chance.chance(3, 4),
         keeps_unsynced: false,
@@ -404,30 +402,13 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         expiring: sometimes(chance, &[10, 40]),
         multi: sometimes(chance, &[5, 25]),
         value_bytes: pick(chance, &[8, 40, 300]),
-        large_bytes: 0,
         roaming: pick(chance, &[0, 10, 50]),
         lost_answers: sometimes(chance, &[5, 50]),
         patience: pick(chance, &[1, 4, 9]) * SECOND,
-        waits: 0,
-        transactions: 0,
-        collections: 0,
-        watchers: 0,
-        subscribers: 0,
-        caches: 0,
-        backups: 0,
-        notices: false,
-        workers: 0,
-        stream: false,
-        scripts: 0,
-        journals: 0,
         users: pick(chance, &[0, 0, 0, 3, 15]),
-        permanent_keys: 0,
         in_cluster_mode: pick(chance, &[0, 0, 30, 100]),
         read_only: pick(chance, &[0, 0, 50, 100]),
-        ack: Ack::Majority,
-        modelled: 0,
-        mixed_commands: false,
-        eventual: None,
+        ..Workload::none()
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) fn draw(chance: &mut Chance, seed: u64) -> Option<Options> {
     options.network.bytes = pick(chance, &[64, 128]);
     options.timing.slow_bytes = 32;
     options.disk.bytes = pick(chance, &[1_000, 200_000]);
-    options.disk.set_snapshot_sync(MS);
+    options.disk.snapshot_sync = MS;
     options.phases.faults = SECOND;
     Some(options)
 }

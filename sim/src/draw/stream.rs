@@ -82,8 +82,6 @@ pub const TOGETHER: u64 = 80;
 pub const RESTRAINT: u64 = 81;
 /// Whether there are echoes, few peers, or an older node.
 pub const UNKIND: u64 = 82;
-/// Unused. It remains for programs that name it.
-pub const DRILLS: u64 = 83;
 /// Which settings are extreme.
 pub const EXTREMES: u64 = 87;
 /// Which old messages arrive again at each node, from this number on.

@@ -8,5 +8,5 @@ use crate::options::Options;
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let is_wanted = options.pressure.is_some() || chance.chance(1, 3);
     let timers = is_wanted && !super::clears_all(&options.workload);
-    options.workload.change_transaction_mix(|mix| mix.timers = timers);
+    options.workload.timers = timers;
 }

@@ -138,7 +138,7 @@ impl Context<'_> {
     }
 
     fn syncs_overlap(&self) -> bool {
-        self.options.disk.snapshot_sync() > 0
+        self.options.disk.snapshot_sync > 0
     }
 
     /// With [`Fsync::Always`], the moment of a write cannot be observed, so it happens at once.
@@ -220,12 +220,12 @@ impl Context<'_> {
         let boot = machine.boot;
         let dice = self.machines.streams.of(Concern::Syncs(node)).bits();
         let mut took = settings.latency + (dice >> 32) * (settings.spread + 1) / (1 << 32);
-        if (dice & 0xFFFF) * 10_000 < settings.hiccup_rate() << 16 {
+        if (dice & 0xFFFF) * 10_000 < settings.hiccups << 16 {
             took *= 100;
         }
         let writes = machine.threads[thread].disk.unsynced_writes(file);
         let worker = &mut machine.threads[thread].worker.queues[queue];
-        took += if queue == SNAPSHOTS { settings.snapshot_sync() } else { 0 };
+        took += if queue == SNAPSHOTS { settings.snapshot_sync } else { 0 };
         took += mem::take(&mut worker.unwritten) * MS / settings.bytes;
         took = (took * machine.disk_faults.slowness).max(machine.disk_faults.shortest_sync);
         let at = (self.machines.now + took).max(machine.disk_faults.stalled_until);

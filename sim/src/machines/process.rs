@@ -102,7 +102,7 @@ impl Machines {
     pub(crate) fn client_settings(&self, node: usize, options: &Options) -> Option<ClientSettings> {
         let chance = &mut self.chance_of_run(node, stream::CLIENT_SETTINGS, options);
         let mut settings = options.settings_differ.then(|| clients::draw(chance, options));
-        if options.workload.transaction_mix().cluster_wide {
+        if options.workload.cluster_wide {
             settings.get_or_insert_default().cluster_wide_clients = true;
         }
         settings

@@ -50,7 +50,7 @@ impl Context<'_> {
 
     /// The read under way returns.
     pub(crate) fn end_read(&mut self, node: usize, thread: usize, boot: u32) {
-        let may_fail = self.machines.faulty && self.options.disk.hiccup_rate() > 0;
+        let may_fail = self.machines.faulty && self.options.disk.hiccups > 0;
         let machine = &mut self.machines.nodes[node];
         let is_current = machine.boot == boot;
         let place = &mut machine.threads[thread];

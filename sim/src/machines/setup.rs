@@ -93,7 +93,6 @@ pub(crate) fn setup(options: &Options, placement: &Placement) -> Setup {
         recover_every: options.recover_every,
         fsync: options.fsync,
         may_lose_writes: options.may_lose_writes(),
-        replays: false,
         search_steps: 200_000,
     }
 }

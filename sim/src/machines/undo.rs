@@ -35,7 +35,7 @@ impl Context<'_> {
         };
         // A run without a workload is a scenario, whose clients may define indexes.
         let workload = &self.options.workload;
-        let indexed = (workload.has_search() || workload.clients == 0).then_some(INDEXED);
+        let indexed = (workload.search || workload.clients == 0).then_some(INDEXED);
         let undos: Vec<_> = KEYSPACES.into_iter().chain(indexed).map(undo).collect();
         for undo in &undos {
             self.trace.note(self.machines.now, format_args!("{undo}"));

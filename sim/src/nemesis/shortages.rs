@@ -7,7 +7,7 @@ use crate::options::Options;
 
 /// The shortages of a turn. A seed has half of all kinds, each in a quarter of its turns.
 pub(crate) fn of_turn(node: usize, options: &Options, machines: &Machines) -> u64 {
-    if !machines.faulty || !options.workload.transaction_mix().shortages {
+    if !machines.faulty || !options.workload.shortages {
         return 0;
     }
     let bits = |number: u64| xxh3_64_with_seed(&number.to_le_bytes(), options.seed);

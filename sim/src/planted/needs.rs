@@ -55,9 +55,7 @@ fn has_clients_for(bug: Bug, options: &Options) -> bool {
         | Bug::NewestWaiterFirst
         | Bug::RenameWakesNobody
         | Bug::LostQuestionUnnoticed => workload.workers > 0 && !workload.stream,
-        Bug::WatchedComparedOnArrival | Bug::TransactionSeenHalfDone => {
-            workload.transaction_mix().share > 0
-        }
+        Bug::WatchedComparedOnArrival | Bug::TransactionSeenHalfDone => workload.transactions > 0,
         Bug::TransactionRepeated => workload.journals > 0 && options.network.loss > 0,
         Bug::PartialLooksRefused => workload.multi > 0 && options.partitions > 1,
         Bug::PermanentKeyEvicted => options.pressure.is_some_and(|it| it.policy.is_volatile()),

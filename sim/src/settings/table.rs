@@ -66,21 +66,6 @@ macro_rules! row {
     };
 }
 
-/// A row for a field of the transaction mix.
-macro_rules! mix_row {
-    ($name:literal, $field:ident) => {
-        special(
-            $name,
-            |options| Some(options.workload.transaction_mix().$field.show()),
-            |options, word| {
-                let value = Value::read(word)?;
-                options.workload.change_transaction_mix(|mix| mix.$field = value);
-                Ok(())
-            },
-        )
-    };
-}
-
 /// A row with code of its own.
 const fn special(
     name: &'static str,
@@ -222,16 +207,8 @@ const SURROUNDINGS: &[Row] = &[
     row!("hold_bytes", network.hold_bytes),
     row!("disk_latency", disk.latency as Time),
     row!("disk_jitter", disk.spread as Time),
-    special(
-        "hiccups",
-        |it| Some(it.disk.hiccup_rate().show()),
-        |it, word| u64::read(word).map(|rate| it.disk.set_hiccup_rate(rate)),
-    ),
-    special(
-        "snapshot_sync",
-        |it| Some(Span(it.disk.snapshot_sync()).show()),
-        |it, word| Span::read(word).map(|time| it.disk.set_snapshot_sync(time.0)),
-    ),
+    row!("hiccups", disk.hiccups),
+    row!("snapshot_sync", disk.snapshot_sync as Time),
     row!("disk_bytes", disk.bytes >= 1),
     row!("tearing", disk.tearing),
     row!("keeps_unsynced", disk.keeps_unsynced),
@@ -278,13 +255,13 @@ const WORKLOAD: &[Row] = &[
     row!("users", workload.users),
     row!("permanent_keys", workload.permanent_keys),
     row!("waits", workload.waits),
-    mix_row!("transactions", share),
-    mix_row!("crossing", crossing),
-    mix_row!("atomic_multi_key", atomic_multi_key),
-    mix_row!("timers", timers),
-    mix_row!("cluster_wide", cluster_wide),
-    mix_row!("shortages", shortages),
-    mix_row!("whole_driver", whole_driver),
+    row!("transactions", workload.transactions),
+    row!("crossing", workload.crossing),
+    row!("atomic_multi_key", workload.atomic_multi_key),
+    row!("timers", workload.timers),
+    row!("cluster_wide", workload.cluster_wide),
+    row!("shortages", workload.shortages),
+    row!("whole_driver", workload.whole_driver),
     row!("collections", workload.collections),
     row!("watchers", workload.watchers),
     row!("subscribers", workload.subscribers),
@@ -303,9 +280,9 @@ const WORKLOAD: &[Row] = &[
     row!("ack", workload.ack),
     row!("modelled", workload.modelled),
     row!("mixed_commands", workload.mixed_commands),
-    mix_row!("documents", documents),
-    mix_row!("search", search),
-    mix_row!("ordered_names", ordered_names),
+    row!("documents", workload.documents),
+    row!("search", workload.search),
+    row!("ordered_names", workload.ordered_names),
     row!("lost_answers", workload.lost_answers),
     row!("client_patience", workload.patience as Time),
     special("eventual_clients", |it| Some(it.workload.eventual?.clients.show()), set_eventual),

@@ -76,7 +76,7 @@ impl Workload for Balanced {
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         let workload = &clients.options.workload;
-        if workload.transaction_mix().cluster_wide && workload.clients > 0 {
+        if workload.cluster_wide && workload.clients > 0 {
             for task in TASKS {
                 let client = clients.add_client();
                 clients.connections.start_listening(client);

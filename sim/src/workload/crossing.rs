@@ -61,7 +61,7 @@ impl Workload for Crossing {
     type Tag = Awaited;
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        for _ in 0..clients.options.workload.transaction_mix().crossing {
+        for _ in 0..clients.options.workload.crossing {
             let client = clients.add_client();
             clients.connections.start_listening(client);
         }
@@ -205,7 +205,7 @@ impl Crossing {
             clients.check_serial_order(self.judged);
             self.judged += 1;
         }
-        let is_wanted = clients.options.workload.transaction_mix().atomic_multi_key;
+        let is_wanted = clients.options.workload.atomic_multi_key;
         let ring = ring_of(client, clients);
         // A fixed ring lacks the setting, so there clients rely on an atomicity that nothing gives.
         let is_atomic =

@@ -40,7 +40,7 @@ impl Workload for Driver {
     type Tag = Infallible;
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        if clients.options.workload.transaction_mix().whole_driver {
+        if clients.options.workload.whole_driver {
             let client = clients.add_client();
             clients.connections.start_listening(client);
         }

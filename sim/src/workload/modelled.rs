@@ -100,15 +100,15 @@ impl Modelled {
         let chance = &mut chance;
         let mut generator = Generator::new(chance, admits);
         generator.avoids_revised = options.older_node;
-        if workload.has_documents() {
+        if workload.documents {
             generator.add_documents(admits);
         }
-        generator.crosses = workload.transaction_mix().crossing > 0;
+        generator.crosses = workload.crossing > 0;
         generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
         let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));
         let users = (0..if chance.chance(1, 3) { 8 } else { 0 }).map(|number| {
             let head = ["ACL", "SETUSER", &format!("m{number}"), "reset", "on", "nopass"];
-            let rule = if workload.has_search() { "searching_user" } else { "user" };
+            let rule = if workload.search { "searching_user" } else { "user" };
             [head.map(Vec::from).to_vec(), generator.of_rule(rule, chance, 0)].concat()
         });
         let users = users.collect();
@@ -144,7 +144,7 @@ impl Modelled {
             let define = &self.users[chance.index(self.users.len())];
             let log_in = |name: &[u8]| vec!["AUTH".into(), name.to_vec(), "any".into()];
             let dry_run = vec!["ACL".into(), "DRYRUN".into(), define[2].clone()];
-            let tried = if clients.options.workload.has_search() && chance.chance(1, 2) {
+            let tried = if clients.options.workload.search && chance.chance(1, 2) {
                 generator.of_rule("on_index", chance, now)
             } else {
                 generator.on_keys(chance, now)

@@ -205,7 +205,7 @@ impl Observers {
         let generator = (options.workload.caches > 0).then(|| {
             let admits = |spec: &Spec| !spec.keys.is_empty() && !spec.has(flag::BLOCKING);
             let mut generator = Generator::new(chance, admits);
-            if options.workload.has_documents() {
+            if options.workload.documents {
                 generator.add_documents(admits);
             }
             generator.avoids_revised = options.older_node;
@@ -337,7 +337,7 @@ pub(crate) fn check_cache(client: usize, clients: &mut Clients<'_>) {
 /// Markers need the class `$`, and the subscribers of channels need `Es`.
 fn choose_classes(client: usize, clients: &mut Clients<'_>) {
     let chance = &mut clients.machines.chances.caches;
-    let has_documents = clients.options.workload.has_documents();
+    let has_documents = clients.options.workload.documents;
     let all = "AAglhzxetn".chars().chain(has_documents.then_some('d'));
     let letters: String = all.filter(|_| chance.chance(1, 2)).collect();
     clients.send_untagged(

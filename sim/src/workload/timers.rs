@@ -65,7 +65,7 @@ impl Workload for Timers {
     type Tag = Awaited;
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        if clients.options.workload.transaction_mix().timers {
+        if clients.options.workload.timers {
             let client = clients.add_client();
             clients.connections.start_listening(client);
             clients.connections[client].tasks |= role::TIMERS;
@@ -252,7 +252,7 @@ fn may_lack_level(clients: &Clients<'_>) -> bool {
 }
 
 fn may_cross(clients: &Clients<'_>) -> bool {
-    clients.options.workload.transaction_mix().crossing > 0
+    clients.options.workload.crossing > 0
 }
 
 fn draw_form(clients: &mut Clients<'_>) -> Form {

@@ -142,7 +142,7 @@ impl World {
         self.end_effects();
         self.machines.network.heal();
         self.machines.drop_kind = DropKind::Off;
-        self.options.disk.set_hiccup_rate(0);
+        self.options.disk.hiccups = 0;
     }
 
     pub(super) fn heal_node(&mut self, node: usize) {

@@ -143,7 +143,7 @@ impl World {
         let mut config = self.machines.engine_config(node, thread, &self.options);
         config.budget = within_budget::limit(within_budget::of_process(limits), limits);
         config.clients = self.machines.client_settings(node, &self.options);
-        config.syncs_overlap = self.options.disk.snapshot_sync() > 0;
+        config.syncs_overlap = self.options.disk.snapshot_sync > 0;
         config.reads_files = config.syncs_overlap;
         config.shares_from = limits.shares_entries.then_some(SHARES_FROM);
         // Other leases keep their length, so that faults can aim at their end.
@@ -152,7 +152,7 @@ impl World {
         config.synced_end = self.machines.nodes[node].threads[thread].disk.synced_end;
         // Most runs of a node keep their names in order, so a page has steps of both kinds.
         let run = node + self.machines.nodes[node].boot as usize;
-        if self.options.workload.transaction_mix().ordered_names && !run.is_multiple_of(4) {
+        if self.options.workload.ordered_names && !run.is_multiple_of(4) {
             let keyspaces = KEYSPACES.into_iter().chain([INDEXED]).map(Keyspace);
             config.ordered_keyspaces = keyspaces.fold(KeyspaceSet(0), KeyspaceSet::with);
         }

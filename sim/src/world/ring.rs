@@ -90,7 +90,7 @@ impl World {
         // Greedy clients subscribe too, and those that redirect invalidations cache keys.
         let idle = workload.subscribers + workload.caches + workload.workers == 0
             && limits.waiting_bytes != crate::check::within_budget::SHARE
-            && !workload.transaction_mix().cluster_wide;
+            && !workload.cluster_wide;
         let whole = self.machines.is_whole();
         if !idle || !whole || self.machines.nodes.len() <= limits.mesh_nodes {
             return None;

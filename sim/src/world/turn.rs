@@ -106,7 +106,7 @@ impl World {
             partial: &mut state.partial,
             addresses: &self.machines.addresses,
             releases: &self.machines.releases,
-            is_whole_driver: self.options.workload.transaction_mix().whole_driver,
+            is_whole_driver: self.options.workload.whole_driver,
         };
         if !player.stalled.is_empty() {
             player.play_stalled();

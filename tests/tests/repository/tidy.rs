@@ -149,7 +149,6 @@ const SIM: ImportRule = ImportRule {
         ("world", "run", "the last dump of a run catches panics"),
     ],
     except: &[
-        "compat",
         "draw",
         "experiment",
         "lib",
@@ -463,7 +462,7 @@ fn old_words_are_gone() {
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
         let path = source.path.display().to_string();
-        if path.ends_with("repository/tidy.rs") || path.contains("/compat") {
+        if path.ends_with("repository/tidy.rs") {
             continue;
         }
         // Released names keep their words.

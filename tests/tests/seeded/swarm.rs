@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use driftless_sim::check::Searched;
-use driftless_sim::coverage::{Coverage, Situation};
+use driftless_sim::coverage::Coverage;
 use driftless_sim::draw::draw;
 use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
@@ -137,7 +137,7 @@ fn check_coverage(mut outcomes: Vec<Outcome>) {
     let given_up = searched.percent_given_up();
     // The search gives up 0.4 % in 100,000 seeds. In a few hundred, one long history can be 2 %.
     assert!(given_up < 3.0, "the search for a linearization gave up {given_up:.2} % of operations");
-    for (situation, count) in coverage.iter().filter(|(it, _)| *it != Situation::Drilled) {
+    for (situation, count) in coverage.iter() {
         assert!(count > 0, "no seed reached {situation:?}");
     }
     assert!(rows.missing().is_empty(), "no seed applied {:?}", rows.missing());

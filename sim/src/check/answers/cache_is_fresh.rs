@@ -7,9 +7,6 @@
 //!
 //! Finds: `NewsOvertakesAnswer`, `SilentFeedTrusted`, `NewTtlNotInvalidated`.
 
-#[doc(hidden)]
-pub use crate::compat::cached_counters::*;
-
 /// The name in violations.
 pub const NAME: &str = "CacheIsFresh";
 

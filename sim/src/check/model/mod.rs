@@ -3,11 +3,9 @@
 pub mod batch;
 pub mod connection;
 pub mod database;
+pub(crate) mod log_clocks;
 pub(crate) mod notifications;
 pub(crate) mod permissions;
 pub mod register_model;
 pub(crate) mod search;
 pub mod wall_clocks;
-
-pub use crate::compat::model::*;
-pub(crate) mod log_clocks;

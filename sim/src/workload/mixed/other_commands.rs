@@ -80,7 +80,7 @@ impl Mixed {
             send_wait(client, clients);
             return true;
         }
-        let transactions = clients.options.workload.transaction_mix().share;
+        let transactions = clients.options.workload.transactions;
         // A user may lack the right to MULTI. The commands behind it would then run at once.
         let transacts = transactions > 0
             && clients.connections[client].user.is_none()

@@ -33,7 +33,7 @@ impl Workload for Searches {
     type Tag = About;
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        for _ in 0..if clients.options.workload.has_search() { CLIENTS } else { 0 } {
+        for _ in 0..if clients.options.workload.search { CLIENTS } else { 0 } {
             let client = clients.add_client();
             clients.connections.start_listening(client);
         }

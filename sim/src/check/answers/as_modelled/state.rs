@@ -113,10 +113,10 @@ impl State {
             let database = &mut self.database;
             let keyspace = *keyspace;
             let dumps = site.dumps;
-            let mut keys = Keys { database, keyspace, clock, witness, dumps, is_unsure: false };
-            keys.database.1 = self.trims_by_size;
+            let trims_by_size = self.trims_by_size;
+            let mut keys =
+                Keys { database, keyspace, clock, witness, dumps, trims_by_size, is_unsure: false };
             let answer = keys.run(spec.name, request.args());
-            keys.database.1 = false;
             if keys.is_unsure {
                 self.doubt(Excuse::EffectUnspecified, site);
             }

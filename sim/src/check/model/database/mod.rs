@@ -74,11 +74,7 @@ const FAMILIES: [Commands; 18] = [
 
 /// The keys of all keyspaces. A clone shares them until one of the two changes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Database(
-    Rc<BTreeMap<Place, Rc<Item>>>,
-    /// Set during a command whose trimming with `~` spares less than 4 KB. [`Keys`] is closed.
-    pub(crate) bool,
-);
+pub struct Database(Rc<BTreeMap<Place, Rc<Item>>>);
 
 /// The time of a command, in milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -111,6 +107,8 @@ pub struct Keys<'a> {
     pub witness: Witness<'a>,
     /// The payloads that RESTORE knows besides the plain ones.
     pub dumps: &'a Dumps,
+    /// Whether trimming with `~` spares less than 4 KB.
+    pub trims_by_size: bool,
     /// Whether a write had an effect that the reference does not specify.
     pub is_unsure: bool,
 }
@@ -240,6 +238,7 @@ mod tests {
                 clock,
                 witness: &|_| None,
                 dumps: &Dumps::new(),
+                trims_by_size: false,
                 is_unsure: false,
             };
             let args: Vec<_> = words[2..].iter().map(|word| Bytes::from(*word)).collect();

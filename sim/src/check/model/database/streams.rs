@@ -221,7 +221,7 @@ fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     stream.entries.insert(id, args.rest().to_vec());
     stream.last = id;
     stream.added += 1;
-    trim.run(&mut stream, keys.database.1, true);
+    trim.run(&mut stream, keys.trims_by_size, true);
     keys.update(name, stream);
     Ok(shown(id))
 }
@@ -232,7 +232,7 @@ fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     while trim.take(&mut args)? {}
     args.end().and_then(|()| trim.check(true))?;
     let Some(mut stream) = keys.find(name)? else { return Ok(Answer::Integer(0)) };
-    let removed = trim.run(&mut stream, keys.database.1, false);
+    let removed = trim.run(&mut stream, keys.trims_by_size, false);
     keys.update(name, stream);
     Ok(Answer::count(removed))
 }
