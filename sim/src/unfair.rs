@@ -35,17 +35,27 @@ pub fn story(seed: u64) -> String {
     story.end()
 }
 
-/// A run of a process. A copy of a running node's disk ends one too, but no peer can see that.
+/// A run of a process.
 type Run = u32;
+
+/// The runs of another node that a disk has certainly heard of.
+#[derive(Clone, Copy, Debug, Default)]
+struct Heard {
+    last: Option<Run>,
+    /// The last one on its first disk, which cannot pass for a substitute.
+    trusted: Option<Run>,
+}
 
 /// What the author of a story knows of one disk.
 #[derive(Clone, Debug, Default)]
 struct Disk {
     runs: BTreeSet<Run>,
-    /// By node: the last run that this disk has certainly heard of.
-    heard: [Option<Run>; 5],
+    /// By node.
+    heard: [Heard; 5],
     /// Its node has run on another disk since, and it may not know.
     is_unaware: bool,
+    /// It was copied amid a run, and may not know. That looks like a crash of the real disk.
+    lacks_end_of_run: bool,
     /// Whether it has been there since the founding, without rot.
     is_readable: bool,
 }
@@ -181,7 +191,9 @@ impl Story {
     fn copy(&mut self, node: usize) {
         line!(self, "disk n{} copy", node + 1);
         let Node { disk, copy, run, .. } = &mut self.nodes[node];
-        *copy = Some(Disk { is_unaware: disk.is_unaware || run.is_some(), ..disk.clone() });
+        let is_unaware = disk.is_unaware || run.is_some();
+        let lacks_end_of_run = disk.lacks_end_of_run || run.is_some();
+        *copy = Some(Disk { is_unaware, lacks_end_of_run, ..disk.clone() });
     }
 
     /// A volume is mounted or unmounted. At first, an empty directory lies beneath it.
@@ -221,7 +233,8 @@ impl Story {
     }
 
     fn rot(&mut self, node: usize) {
-        let disk = Disk { heard: [None; 5], is_readable: false, ..self.nodes[node].disk.clone() };
+        let heard = Default::default();
+        let disk = Disk { heard, is_readable: false, ..self.nodes[node].disk.clone() };
         let how = Damage::ALL[self.chance.index(Damage::ALL.len())];
         self.replace_disk(node, disk, how.name());
     }
@@ -277,10 +290,13 @@ impl Story {
         pairs.filter(|&(a, b)| a != b && self.nodes[a].side == self.nodes[b].side).collect()
     }
 
-    /// Whether a peer certainly knows a run of a node that the node's disk has missed.
+    /// Whether a peer certainly knows a run of a node that the node's disk has missed. A substitute
+    /// does not show that the run before it went on after a copy.
     fn is_witness(&self, peer: usize, node: usize) -> bool {
-        let heard = self.nodes[peer].disk.heard[node];
-        heard.is_some_and(|run| !self.nodes[node].disk.runs.contains(&run))
+        let Heard { last, trusted } = self.nodes[peer].disk.heard[node];
+        let disk = &self.nodes[node].disk;
+        let heard = if disk.lacks_end_of_run { trusted } else { last };
+        heard.is_some_and(|run| !disk.runs.contains(&run))
     }
 
     fn look_for_forks(&mut self) {
@@ -304,8 +320,16 @@ impl Story {
             return;
         }
         for (node, peer) in self.contacts() {
-            self.nodes[node].disk.is_unaware &= !self.is_witness(peer, node);
-            self.nodes[peer].disk.heard[node] = self.nodes[node].run;
+            if self.is_witness(peer, node) {
+                self.nodes[node].disk.is_unaware = false;
+                self.nodes[node].disk.lacks_end_of_run = false;
+            }
+            let Node { run, was_touched, .. } = self.nodes[node];
+            let heard = &mut self.nodes[peer].disk.heard[node];
+            heard.last = run;
+            if !was_touched {
+                heard.trusted = run;
+            }
         }
     }
 

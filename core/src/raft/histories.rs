@@ -151,6 +151,13 @@ impl Raft {
         of_row().any(|(_, it)| it.history.commit >= own.commit)
     }
 
+    /// Sets the files aside, if this replica could be a witness.
+    pub(crate) fn set_commits_aside<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        if compares(context) && self.commit > Index(0) {
+            self.set_aside(context);
+        }
+    }
+
     /// This follower has refused a leader that lacks a committed entry.
     pub(super) fn bear_witness<J: Journal>(
         &mut self,

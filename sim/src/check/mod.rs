@@ -465,6 +465,7 @@ impl Checkers {
         for replica in self.cluster.on_node(node) {
             replica.put_back = true;
             replica.log_times.has_returned = true;
+            replica.log_times.is_earlier_disk = true;
         }
     }
 

@@ -350,6 +350,9 @@ impl Engine {
             let served = before.filter(|before| before.partitioning().has(id));
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
+                if served.is_some_and(|before| before.reshard().is_none()) {
+                    replica.miss_resharding(context);
+                }
                 self.partitions.shadows.inherit(replica.base.take_shadowed());
                 self.ring.former.keep(&mut replica, context.config.bug);
                 served

@@ -92,6 +92,14 @@ impl Replica {
         (sealed && !self.channels.has_events()).then(|| self.base.log_time(context))
     }
 
+    /// A whole resharding has passed without this node. Old copies of disks may have run it, and
+    /// have left no log to compare with. So the committed entries here must outlast the deletion.
+    pub(crate) fn miss_resharding(&mut self, context: &mut Context<'_>) {
+        if !self.base.store.is_sealed() {
+            self.base.raft.set_commits_aside(&mut context.raft());
+        }
+    }
+
     /// The ring has dropped the partition: gives up all commands. Reads go to the outbox.
     pub(crate) fn abandon(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         if self.base.raft.leads() {

@@ -34,7 +34,7 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
         });
     }
     // A disk that has missed a life of its node cannot know that this life has promised nothing.
-    let is_old_copy = |it: &Replica| it.log_times.has_returned && it.state.damaged;
+    let is_old_copy = |it: &Replica| it.log_times.is_earlier_disk && it.state.damaged;
     let intact = partition.nodes_where(|it| !it.disk_damaged && !is_old_copy(it));
     if partition.voters_of(&change.new.state).is_quorum(intact) && !change.old.damaged {
         found.report(NAME, || format!("{}: accepts a loss beside a majority", change.who()));

@@ -76,8 +76,8 @@ impl HistoryKept {
             if let Event::ReplicaDeleted { partition } = *event {
                 let replica = self.running.remove(&(node, partition)).unwrap_or_default();
                 *disk &= !replica.keys;
-                let elsewhere = self.running.iter().filter(|((_, id), _)| *id == partition);
-                let kept = elsewhere.fold(replica.aside, |all, (_, other)| all | other.keys);
+                // After a resharding, the other copies are in other partitions.
+                let kept = self.running.values().fold(replica.aside, |all, other| all | other.keys);
                 if let Some(key) = each(replica.keys & !kept).next().filter(|_| !sets_aside) {
                     return Err(format!(
                         "node {} deletes the last copy of {}",

@@ -11,6 +11,8 @@
 //! Finds: `OldEntryHeals`, `RepairOutlivesLife`, `NewerLogClearsReturn`, `RepairsUnreported`,
 //! `TrustedLifeIgnored`.
 
+use std::mem::take;
+
 use driftless_core::{Index, NodeId, Role, Term};
 
 use crate::check::cluster_view::{Change, Partition, Replica, Violations};
@@ -37,6 +39,8 @@ pub struct LogTimes {
     owed: Promises,
     /// Whether the last of these faults has put back an earlier disk.
     pub(crate) has_returned: bool,
+    /// Whether any of them has.
+    pub(crate) is_earlier_disk: bool,
 }
 
 /// The newest promises of a replica.
@@ -89,12 +93,13 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     if partition.moves && [change.old.role, new.role].contains(&Role::Leader) {
         note_repairable(change, partition, found.at);
     }
-    let replica = &partition.replicas[change.place];
     let is_repaired = change.old.damaged && !new.damaged && !change.fresh;
-    let LogTimes { damaged: since, repairable, voted_uncleanly, .. } = replica.log_times;
     if !is_repaired {
         return;
     }
+    let is_earlier_disk = take(&mut partition.replicas[change.place].log_times.is_earlier_disk);
+    let replica = &partition.replicas[change.place];
+    let LogTimes { damaged: since, repairable, voted_uncleanly, .. } = replica.log_times;
     if replica.damaged_at.0 == 0 || repairable >= Some(since) {
         partition.replicas[change.place].log_times.owed = Promises::default();
         return;
@@ -108,7 +113,7 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     let has_entries =
         entry_at(partition, replica, new.last) >= owed.entry || found.may_lose_writes();
     let is_new = all == 0 || grown > all / 2;
-    let needs_none = has_returned && has_entries && owed.has_vote(replica);
+    let needs_none = is_earlier_disk && has_entries && owed.has_vote(replica);
     if is_new && (has_entries || !has_returned) {
         partition.replicas[change.place].log_times.owed = Promises::default();
     } else if !needs_none && !Excuse::RepairAmidChanges.count_if(needs_no_entry) {

@@ -4,6 +4,10 @@ use driftless_core::resp::{Proto, Value};
 
 use crate::check::model::database::{Answer, Order, Shape, payload};
 
+/// The errors for answers over a limit, up to that limit.
+const LIMIT_ERRORS: [&str; 2] =
+    ["ERR the answer would have more than ", "ERR the answers of a transaction have at most "];
+
 /// The way that an answer has taken to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Way {
@@ -18,6 +22,7 @@ impl Way {
         let answer = answer.in_protocol(is_resp3);
         match (answer, got) {
             (Answer::Any, _) | (Answer::Null, Value::Null) => true,
+            (_, Value::Error(_)) if is_past_limit(most_bytes(answer), got) => true,
             (Answer::Status(start), Value::Simple(text))
             | (Answer::Error(start), Value::Error(text)) => text.starts_with(start.as_bytes()),
             (Answer::Integer(right), Value::Integer(got)) => {
@@ -82,10 +87,14 @@ impl Way {
             row.len() == got.len() && row.iter().zip(got).all(|(right, got)| self.fits(right, got))
         };
         let (Order::Different(count) | Order::Repeated(count)) = order else {
-            let mut rest = got;
-            let is_next =
-                |row: &Vec<_>| rest.split_off(..row.len()).is_some_and(|it| is_row(row, it));
-            return rows.iter().all(is_next) && rest.is_empty();
+            // The answers of a transaction share one limit.
+            let mut bytes = 0;
+            let is_next = |(right, got)| {
+                bytes += most_bytes(right);
+                self.fits(right, got) || is_past_limit(bytes, got)
+            };
+            let elements = || rows.iter().flatten();
+            return elements().count() == got.len() && elements().zip(got).all(is_next);
         };
         let width = rows.first().map_or(1, Vec::len);
         let mut unused = Vec::from_iter(rows);
@@ -97,6 +106,26 @@ impl Way {
                 }
                 true
             })
+    }
+}
+
+/// Whether this is the error for an answer over a limit, and so many bytes exceed that limit.
+fn is_past_limit(bytes: usize, got: &Value<'_>) -> bool {
+    let Value::Error(text) = got else { return false };
+    let limit = LIMIT_ERRORS.iter().find_map(|start| text.strip_prefix(start.as_bytes()));
+    let limit = limit.and_then(|rest| str::from_utf8(rest).ok()?.split_once(" bytes"));
+    limit.is_some_and(|(limit, _)| limit.parse().is_ok_and(|limit: usize| bytes > limit))
+}
+
+/// An upper bound of the bytes of an answer that consists of strings and numbers.
+fn most_bytes(answer: &Answer) -> usize {
+    const FRAME: usize = 24;
+    match answer {
+        Answer::Bulk(bytes) => FRAME + bytes.len(),
+        Answer::Rows(rows, ..) => FRAME + rows.iter().flatten().map(most_bytes).sum::<usize>(),
+        Answer::OneOf(all) => all.iter().map(most_bytes).max().unwrap_or(FRAME),
+        Answer::Scripted(answer) => most_bytes(answer),
+        _ => FRAME,
     }
 }
 
@@ -172,6 +201,23 @@ mod tests {
         ] {
             let bytes = got.replace(' ', "\r\n") + "\r\n";
             let (value, _) = decode(bytes.as_bytes()).ok().flatten().expect("it is RESP");
+            assert_eq!(Way::Direct(Proto::Resp2).fits(&answer, &value), is_allowed, "{got}");
+        }
+    }
+
+    #[test]
+    fn only_an_answer_over_the_limit_may_be_refused_for_its_size() {
+        let one = "-ERR the answer would have more than 1000 bytes\r\n";
+        let later = "-ERR the answers of a transaction have at most 1000 bytes: read less\r\n";
+        let text = |bytes| Answer::bulk("x".repeat(bytes));
+        let both = |first| Answer::array([text(first), text(1)]);
+        for (answer, got, is_allowed) in [
+            (text(1001), one.to_owned(), true),
+            (text(900), one.to_owned(), false),
+            (both(1001), format!("*2\r\n{one}{later}"), true),
+            (both(1), format!("*2\r\n$1\r\nx\r\n{later}"), false),
+        ] {
+            let (value, _) = decode(got.as_bytes()).ok().flatten().expect("it is RESP");
             assert_eq!(Way::Direct(Proto::Resp2).fits(&answer, &value), is_allowed, "{got}");
         }
     }
