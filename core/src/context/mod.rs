@@ -146,7 +146,7 @@ impl Context<'_> {
             life: self.life,
             config: self.config,
             flaw: self.flaw,
-            keeps_lineage: self.ring.level() >= Level::RELEASE_0_8,
+            keeps_lineage: self.wal.keeps_lineage(self.ring.level()),
             peers: self.peers,
             chance: self.chance,
             journal: self.wal,

@@ -34,11 +34,12 @@ impl Engine {
         if let Some(users) = clients.users.stored.encode() {
             new.copy(PartitionId::USERS_COPY, Index(1), &users)?;
         }
+        let keeps_lineage = shared.wal.keeps_lineage(shared.ring.level());
         let ids: Vec<PartitionId> = partitions.iter().map(|it| it.id).collect();
         for id in ids {
             let partition = partitions.get_mut(id).expect("it is in the list");
             if let Some(replica) = &mut partition.replica {
-                replica.rewrite(&shared.config, shared.ring.level(), &mut new)?;
+                replica.rewrite(&shared.config, keeps_lineage, &mut new)?;
             }
             if let Some(replica) = partition.eventual.as_mut().and_then(|it| it.replica_mut()) {
                 replica.rewrite(&shared.config, &mut new)?;

@@ -9,6 +9,7 @@ use super::record::Record;
 use super::writer::Wal;
 use crate::ids::{Life, PartitionId};
 use crate::message::EntryId;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// How long a note waits for the sync of other records. Under load it needs none of its own.
@@ -34,6 +35,12 @@ impl Wal {
     /// The bytes of the last [`Wal::note_lives`], also from an earlier life.
     pub(crate) fn note_on_lives(&self) -> &[u8] {
         &self.lives.note
+    }
+
+    /// Whether the cluster has the level for lineages. The ring has `level`, but its file may be
+    /// lost. Then the notes here still show it.
+    pub(crate) fn keeps_lineage(&self, level: Level) -> bool {
+        level >= Level::RELEASE_0_8 || !self.lives.note.is_empty()
     }
 
     /// Notes what the engine knows of lives. Any later vote or entry is durable only with it.

@@ -7,7 +7,6 @@ use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::snapshot::{Chunks, Contents};
-use crate::ring::Level;
 use crate::store::Owner;
 use crate::wal::Rewrite;
 
@@ -22,7 +21,7 @@ impl Replica {
     pub(crate) fn rewrite<E>(
         &mut self,
         config: &EngineConfig,
-        level: Level,
+        keeps_lineage: bool,
         new: &mut Rewrite<'_, E>,
     ) -> Result<(), E> {
         if !self.is_at_rest() || self.base.is_corrupt() {
@@ -34,7 +33,7 @@ impl Replica {
         if applied > Index(0) {
             store.abort_snapshot();
             let mut contents =
-                Contents { partition: *id, store, answers, settled: Some(settled), level };
+                Contents { partition: *id, store, answers, settled: Some(settled), keeps_lineage };
             let mut chunks = Chunks::begin(Owner::Replica, &mut contents, raft);
             new.snapshot(*id, applied, term, |out| chunks.next(contents.store, config, out))?;
         }

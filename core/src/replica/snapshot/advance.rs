@@ -54,8 +54,8 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     let Replica { base, answers, snapshot, feeds, memory, .. } = replica;
     let Base { id, raft, store, .. } = base;
     snapshot.review_taking(raft, context);
-    let contents =
-        Contents { partition: *id, store, answers, settled, level: context.ring.level() };
+    let keeps_lineage = context.wal.keeps_lineage(context.ring.level());
+    let contents = Contents { partition: *id, store, answers, settled, keeps_lineage };
     let replicas = memory.portion.replicas;
     let mut leader = Leader { raft, contents, replicas, wants_snapshot: false };
     feeds.advance(&mut leader, context);

@@ -8,7 +8,6 @@ use crate::ids::{Index, PartitionId};
 use crate::raft::Raft;
 use crate::replica::forwarding::Answers;
 use crate::replica::read::changes::version_of;
-use crate::ring::Level;
 use crate::store::{Owner, Store};
 use crate::time::Stamp;
 
@@ -20,8 +19,8 @@ pub(in crate::replica) struct Contents<'a> {
     /// The last entry that they contain, and its stamp. `None` while no snapshot can begin, because
     /// it has whole entries and all keys.
     pub(in crate::replica) settled: Option<(Index, Stamp)>,
-    /// The level of the cluster, at which the snapshot must be readable.
-    pub(in crate::replica) level: Level,
+    /// Whether every node can read a lineage in the header.
+    pub(in crate::replica) keeps_lineage: bool,
 }
 
 /// The chunks of one moment, while writes go on.
@@ -46,7 +45,7 @@ impl Chunks {
         put_u128(&mut header, contents.store.digest());
         raft.config_at(index).put(&mut header);
         contents.answers.put(&mut header);
-        if contents.level >= Level::RELEASE_0_8 {
+        if contents.keeps_lineage {
             raft.log.lineage().put(index, &mut header);
         }
         Self { owner, header: Some(header) }
