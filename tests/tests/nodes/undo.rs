@@ -144,6 +144,8 @@ fn a_restore_warns_of_a_node_that_gossip_does_not_know() {
         let status = get(cluster.http_address(0), "/status").json();
         (status["unheard_nodes"] == serde_json::json!([3])).then_some(())
     });
+    let said = run(&cluster, &["status"], "").1;
+    assert!(said.contains("node 3 is a member, but has not been heard"), "{said}");
     expect(undo(&cluster, &[]), 0, &["node 3 are left out", "2 of 2 keys are restored"]);
 }
 

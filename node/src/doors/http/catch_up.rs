@@ -47,6 +47,8 @@ pub(super) struct Reports {
     by_node: BTreeMap<NodeId, Stats>,
     /// By follower, from all its leaders.
     feeds: BTreeMap<NodeId, FeedFacts>,
+    /// Two histories have stopped partitions, so no node can catch up.
+    has_two_histories: bool,
 }
 
 impl Reports {
@@ -56,7 +58,7 @@ impl Reports {
             stats.iter().filter_map(|(node, stats)| Some((*node, read(stats)?))).collect();
         let feeds = by_node.values().flat_map(|it| &it.feeds);
         let feeds = FeedFacts::by_node(feeds.map(|(node, feed)| (NodeId(*node), *feed)));
-        Self { by_node, feeds }
+        Self { by_node, feeds, has_two_histories: super::histories::way_out(stats).is_some() }
     }
 
     /// The verdict of a node on itself.
@@ -77,6 +79,7 @@ impl Reports {
         let feed = self.feed(node);
         let is_stalled = || self.by_node.values().any(|it| it.stalled_nodes.contains(&id));
         let reason = match self.verdict(node) {
+            Some(own) if self.has_two_histories && !own.disk_stalled => return None,
             Some(own) if has_outage && own.refilling + own.lagging == 0 && !own.disk_stalled => {
                 return None;
             }

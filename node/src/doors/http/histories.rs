@@ -40,11 +40,12 @@ pub(super) fn way_out(stats: &BTreeMap<NodeId, Option<Value>>) -> Option<String>
     let kept = histories(stats, "kept");
     let other = histories(stats, "other");
     let both = other.iter().filter_map(|(id, other)| Some((id, kept.get(id)?, other)));
-    // Partition 0 has no keys, so it comes last.
+    // Partition 0 stores the ring and no keys, so it comes last.
     let mut both: Vec<_> = both.collect();
     both.sort_by_key(|(id, ..)| **id == 0);
     let describe = |(id, kept, other): &(&u64, &History, &History)| {
-        format!("partition {id} has two histories: {kept}, and {other}")
+        let partition = if **id == 0 { "the ring".into() } else { format!("partition {id}") };
+        format!("{partition} has two histories: {kept}, and {other}")
     };
     let mut parts: Vec<_> = both.iter().take(MAX_DESCRIBED).map(describe).collect();
     if both.len() > MAX_DESCRIBED {

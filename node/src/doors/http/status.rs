@@ -98,6 +98,9 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     outage.extend(state["way_out"].as_str().map(str::to_owned));
     state["outage"] = json!(outage);
     overview.problems.extend(outage);
+    let unheard_nodes = unheard(&status.ring(), &members);
+    let silent = unheard_nodes.iter().filter(|node| !cut_off.contains_key(&NodeId(**node)));
+    overview.problems.extend(silent.map(|node| unheard_problem(*node)));
     overview.problems.extend(super::histories::given_up(&stats));
     overview.problems.extend(indexes::problems(&stats));
     let indexes = indexes::of_cluster(&stats);
@@ -141,7 +144,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         details,
         history_from_ms,
         flushes,
-        unheard_nodes: unheard(&status.ring(), &members),
+        unheard_nodes,
         indexes,
     };
     (state, report)
@@ -150,6 +153,13 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
 /// The ring outlasts a restart, but the view of gossip does not.
 fn unheard(ring: &Ring, members: &BTreeMap<NodeId, MemberFacts>) -> Vec<u32> {
     ring.nodes().filter(|node| !members.contains_key(node)).map(|node| node.0).collect()
+}
+
+fn unheard_problem(node: u32) -> String {
+    format!(
+        "node {node} is a member, but has not been heard: start it, or run `driftless ring remove \
+         {node}` if it is gone for good"
+    )
 }
 
 /// A note on a resharding that is under way.
