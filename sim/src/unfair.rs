@@ -46,16 +46,29 @@ struct Heard {
     trusted: Option<Run>,
 }
 
+/// The runs of a node on other disks.
+#[derive(Clone, Copy, Debug)]
+struct Missed {
+    /// They came after this one.
+    after: Run,
+    /// One of them may have been trusted. A copy of a running node has missed the end of such a run.
+    has_trusted: bool,
+}
+
+impl Disk {
+    fn miss(&mut self, after: Run, is_trusted: bool) {
+        self.missed.get_or_insert(Missed { after, has_trusted: false }).has_trusted |= is_trusted;
+    }
+}
+
 /// What the author of a story knows of one disk.
 #[derive(Clone, Debug, Default)]
 struct Disk {
     runs: BTreeSet<Run>,
     /// By node.
     heard: [Heard; 5],
-    /// Its node has run on another disk since, and it may not know.
-    is_unaware: bool,
-    /// It was copied amid a run, and may not know. That looks like a crash of the real disk.
-    lacks_end_of_run: bool,
+    /// What it has missed, while it may not know.
+    missed: Option<Missed>,
     /// Whether it has been there since the founding, without rot.
     is_readable: bool,
 }
@@ -177,13 +190,13 @@ impl Story {
         if self.nodes[node].run.is_some() {
             return;
         }
-        self.runs += 1;
         let Node { disk, copy, run, .. } = &mut self.nodes[node];
+        if let Some(copy) = copy {
+            copy.miss(self.runs, !disk.runs.is_empty());
+        }
+        self.runs += 1;
         *run = Some(self.runs);
         disk.runs.insert(self.runs);
-        if let Some(copy) = copy {
-            copy.is_unaware = true;
-        }
         self.look_for_forks();
         line!(self, "{verb} n{}", node + 1);
     }
@@ -191,9 +204,10 @@ impl Story {
     fn copy(&mut self, node: usize) {
         line!(self, "disk n{} copy", node + 1);
         let Node { disk, copy, run, .. } = &mut self.nodes[node];
-        let is_unaware = disk.is_unaware || run.is_some();
-        let lacks_end_of_run = disk.lacks_end_of_run || run.is_some();
-        *copy = Some(Disk { is_unaware, lacks_end_of_run, ..disk.clone() });
+        let copy = copy.insert(disk.clone());
+        if run.is_some() {
+            copy.miss(self.runs, true);
+        }
     }
 
     /// A volume is mounted or unmounted. At first, an empty directory lies beneath it.
@@ -290,20 +304,18 @@ impl Story {
         pairs.filter(|&(a, b)| a != b && self.nodes[a].side == self.nodes[b].side).collect()
     }
 
-    /// Whether a peer certainly knows a run of a node that the node's disk has missed. A substitute
-    /// does not show that the run before it went on after a copy.
-    fn is_witness(&self, peer: usize, node: usize) -> bool {
-        let Heard { last, trusted } = self.nodes[peer].disk.heard[node];
+    /// Whether a node's disk has missed nothing, or a peer certainly knows enough to tell it. A
+    /// substitute does not show that a trusted run came before it.
+    fn knows_better(&self, node: usize, peer: usize) -> bool {
         let disk = &self.nodes[node].disk;
-        let heard = if disk.lacks_end_of_run { trusted } else { last };
-        heard.is_some_and(|run| !disk.runs.contains(&run))
+        let Some(Missed { after, has_trusted }) = disk.missed else { return true };
+        let Heard { last, trusted } = self.nodes[peer].disk.heard[node];
+        let heard = if has_trusted { trusted } else { last };
+        heard.is_some_and(|run| run > after && !disk.runs.contains(&run))
     }
 
     fn look_for_forks(&mut self) {
-        let may_fork = |&(node, peer): &(usize, usize)| {
-            self.nodes[node].disk.is_unaware && !self.is_witness(peer, node)
-        };
-        if self.contacts().iter().any(may_fork) {
+        if self.contacts().into_iter().any(|(node, peer)| !self.knows_better(node, peer)) {
             self.allow_forks();
         }
     }
@@ -320,9 +332,8 @@ impl Story {
             return;
         }
         for (node, peer) in self.contacts() {
-            if self.is_witness(peer, node) {
-                self.nodes[node].disk.is_unaware = false;
-                self.nodes[node].disk.lacks_end_of_run = false;
+            if self.knows_better(node, peer) {
+                self.nodes[node].disk.missed = None;
             }
             let Node { run, was_touched, .. } = self.nodes[node];
             let heard = &mut self.nodes[peer].disk.heard[node];
