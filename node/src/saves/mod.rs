@@ -149,13 +149,13 @@ impl Saver {
         self.saves.ended = self.saves.begun;
         self.saves.took_s = Some(seconds);
         match outcome {
-            Ok(file) => {
+            Ok((file, is_whole)) => {
                 let folder = self.path.display();
                 let BackupFile { name, bytes, keys } = &file;
                 tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
-                let pruned =
-                    self.folder().and_then(|it| it.prune(self.keep, self.keep_daily, name));
-                if let Err(error) = pruned {
+                let prune = |folder: Folder| folder.prune(self.keep, self.keep_daily, name);
+                // Without a majority, all replicas of some keys may be on empty disks.
+                if is_whole && let Err(error) = self.folder().and_then(prune) {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
                 match self.folder().and_then(|it| it.backups()) {
@@ -199,7 +199,8 @@ impl Saver {
         Ok(Folder::new(shelf, &self.cluster, self.status.ring().id(), self.status.node.0))
     }
 
-    async fn write(&self) -> io::Result<BackupFile> {
+    /// Also returns whether the backup is of the whole cluster.
+    async fn write(&self) -> io::Result<(BackupFile, bool)> {
         let folder = self.folder()?;
         let shares_volume = folder.shelf.shares_volume(&self.data_dir)?;
         // A moment pauses the writes of the cluster, so a folder that is out of reach fails first.
@@ -227,7 +228,7 @@ impl Saver {
         let keys = Some(writer.finish()?);
         let stored = folder.shelf.list(&name)?.into_iter().find(|file| file.name == name);
         let stored = stored.ok_or_else(|| io::Error::other(format!("{name} is not listed")))?;
-        Ok(BackupFile { name, bytes: stored.bytes, keys })
+        Ok((BackupFile { name, bytes: stored.bytes, keys }, moment.remark().is_none()))
     }
 
     /// Bytes that the node needs free on its own volume.

@@ -52,6 +52,24 @@ fn consensus_keyspaces_are_left_out_only_on_request() {
 }
 
 #[test]
+fn a_backup_without_a_majority_prunes_no_earlier_one() {
+    let flags = ["--eventual=0-15", "--patience-ms=500"];
+    let mut cluster = Cluster::start(3, &flags);
+    await_healthy(&cluster);
+    let folder = cluster.log_path(0).with_extension("saved");
+    let place = format!("--backup-dir={}", folder.display());
+    let writer = cluster.join(&[&place, "--backup-keep=1", flags[1]]);
+    let save = |cluster: &Cluster| {
+        until("it saves", || ask::<()>(&mut open(&cluster.url(writer)), "SAVE").ok());
+        std::fs::read_dir(&folder).unwrap().count()
+    };
+    let before = save(&cluster);
+    assert_eq!(save(&cluster), before);
+    (1..3).for_each(|at| cluster.kill(at));
+    assert_eq!(save(&cluster), before + 1);
+}
+
+#[test]
 fn a_cluster_without_consensus_keyspaces_needs_no_option() {
     save_alone("0-15", &[]);
 }
