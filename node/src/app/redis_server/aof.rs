@@ -49,7 +49,9 @@ impl TempAof {
     /// Puts them in the place of the present files. Those get second names first, unless they
     /// `are_own`.
     pub(super) fn publish(&mut self, files: &RedisFiles, are_own: bool) -> io::Result<()> {
-        let old = files.aof_parts()?;
+        let mut old = files.aof_parts()?;
+        // A manifest that was put back may name files that were gone, and are now the new ones.
+        old.retain(|it| !self.named.contains(it));
         let aside = if are_own || old.is_empty() { None } else { Some(keep_aside(files, &old)?) };
         if let Err(error) = fs::rename(&self.draft, &self.target) {
             aside.inspect(|it| remove(it));

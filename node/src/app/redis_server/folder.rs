@@ -3,8 +3,9 @@
 //! **Invariant: a folder holds all keys of the files of Redis, or counts as empty.** Its record
 //! exists before any other file, says `complete` only once all keys are synced, and goes last.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use driftless::NodeError;
@@ -26,7 +27,7 @@ const OF_NODE: [&str; 2] = ["node.toml", "engine-0"];
 pub(super) struct Folder {
     path: PathBuf,
     record: Record,
-    _lock: File,
+    lock: File,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,7 +138,7 @@ impl Folder {
         })?;
         let lock = lock(&path)?;
         let record = Record { folder: name_of(&path), ..Record::read(&path)?.unwrap_or_default() };
-        let mut folder = Self { path, record, _lock: lock };
+        let mut folder = Self { path, record, lock };
         if folder.record.complete {
             folder.check_files(files)?;
             folder.check_own_files(files)?;
@@ -253,7 +254,8 @@ impl Folder {
         // An older dump that returns has been put there on purpose.
         let mut new = Known { dumps: vec![digest], ..either.clone() };
         new.stayed.dumps = vec![identity];
-        let is_unread = new.unread_dump.take().is_some();
+        let is_put_there = !self.record.known.stayed.has_dump_of(&Stayed::now(files));
+        let is_unread = new.unread_dump.take().is_some() || is_put_there;
         self.replace(files, either, new, || draft.publish(mode, is_unread))
     }
 
@@ -283,6 +285,7 @@ impl Folder {
         new: Known,
         publish: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
+        self.check_in_place()?;
         let old = self.record.known.clone();
         let before = Stayed::now(files);
         self.change(|record| record.known = either)?;
@@ -297,6 +300,19 @@ impl Folder {
             }
         });
         published.and(noted)
+    }
+
+    /// Fails if a volume was mounted over this folder. The files on it are those of other keys.
+    fn check_in_place(&self) -> io::Result<()> {
+        let place = |folder: Metadata| (folder.dev(), folder.ino());
+        if fs::metadata(&self.path).map(place).ok() == Some(place(self.lock.metadata()?)) {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "{} is no longer the folder of this server, as after a late mount: stop it with \
+             SHUTDOWN NOSAVE, and start it again",
+            self.path.display()
+        )))
     }
 
     /// The error for a folder whose own files do not fit together. The files of Redis may have more

@@ -187,6 +187,29 @@ fn a_folder_without_its_manifest_gets_one_that_names_no_older_file() {
 }
 
 #[test]
+fn a_manifest_that_names_missing_files_is_replaced_by_loadable_ones() {
+    let dir = Dir::new();
+    write_aof(&dir, b"");
+    let server = dir.start(AOF);
+    assert_eq!(server.ask("set a 1"), "OK");
+    dir.shell("sed -i 's/aof[.]1[.]/aof.2./' appendonlydir/*.manifest");
+    assert_eq!(server.ask("save"), "OK");
+    assert_eq!(ask_files(&dir, "appendonlydir", AOF, "mget text a"), "hello 1");
+}
+
+#[test]
+fn a_save_leaves_the_dump_of_a_volume_that_was_mounted_late() {
+    let volume = Dir::new();
+    assert_eq!(volume.start("").ask("set a real; save"), "OK OK");
+    let dir = Dir::new();
+    let server = dir.start("");
+    assert_eq!(server.ask("set a other"), "OK");
+    dir.shell(&format!("mv driftless beneath; cp -r {}/. .", volume.path("")));
+    assert_eq!(server.ask("save"), "ERR");
+    assert_eq!(dir.read("dump.rdb"), volume.read("dump.rdb"));
+}
+
+#[test]
 fn the_dump_beside_a_torn_folder_outlasts_the_next_save() {
     let dir = Dir::new();
     assert_eq!(dir.start("").ask("set a 1; save"), "OK OK");
