@@ -11,6 +11,7 @@ use crate::config::Flaw;
 use crate::ids::{Index, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::Partitioning;
 use crate::quorum::Config;
+use crate::raft::History;
 use crate::ring::{Ack, Member, NodeRole, Phase, Ring, State};
 
 /// Where the keys of a partition come from.
@@ -31,6 +32,8 @@ pub enum Verdict {
     Complete,
     /// Writes that these nodes have acknowledged among themselves. Format 1 may not name any.
     MayLackWrites(Vec<NodeId>),
+    /// The writes of another history, which these nodes have committed.
+    OtherHistory(Vec<NodeId>),
     /// Parts that cannot be read.
     Damaged {
         /// Entries of the log.
@@ -190,7 +193,8 @@ impl<'a> Copies<'a> {
     fn choose_one(&self, doubt: Option<Vec<NodeId>>) -> Choice {
         let with = |gaps| self.all.iter().filter(move |copy| copy.extent.has_gaps() == gaps);
         // Among equals the first one wins, so that few directories are read again.
-        let whole = with(false).rev().max_by_key(|copy| copy.extent.last);
+        let whole = with(false).rev().filter(|copy| self.has_kept_history(copy));
+        let whole = whole.max_by_key(|copy| copy.extent.last);
         let salvaged = with(true).max_by_key(|copy| copy.readable());
         let salvaged = salvaged.filter(|copy| copy.readable() > whole.map_or(0, Held::readable));
         let (chosen, verdict) = match (doubt, salvaged) {
@@ -201,8 +205,23 @@ impl<'a> Copies<'a> {
             }
             (Some(absent), None) => (None, Verdict::Missing(absent)),
         };
+        let others = chosen.map(|copy| self.others_than(&copy)).filter(|nodes| !nodes.is_empty());
+        let verdict = others.map_or(verdict, Verdict::OtherHistory);
         let sources = chosen.iter().map(|copy| copy.source).collect();
         Choice { partition: self.partition, sources, verdict }
+    }
+
+    /// Whether a copy has the history that an accepted loss would keep.
+    fn has_kept_history(&self, copy: &Held<'_>) -> bool {
+        let whole = self.all.iter().filter(|it| !it.extent.has_gaps());
+        let all: Vec<_> = whole.map(|it| &it.extent.history).collect();
+        History::best_of(&all).is_none_or(|kept| copy.extent.history.holds(kept))
+    }
+
+    /// The nodes with committed entries that a copy lacks.
+    fn others_than(&self, copy: &Held<'_>) -> Vec<NodeId> {
+        let others = self.all.iter().filter(|it| !copy.extent.history.holds(&it.extent.history));
+        others.map(|it| it.node).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Chooses all copies. Each of the nodes may have acknowledged a write alone.

@@ -14,8 +14,13 @@ use crate::entry;
 use crate::event::Event;
 use crate::eventual;
 use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::lineage::{Lineage, Origin};
+use crate::message::EntryId;
 use crate::outputs::FileId;
+use crate::peers::notes_old_copy;
 use crate::quorum::Config;
+use crate::raft::{History, ending_with, origin_stamp};
+use crate::replica::forwarding::Answers;
 use crate::replica::recover::offline::Replay;
 use crate::ring::Ring;
 use crate::store::Store;
@@ -63,6 +68,8 @@ pub struct Extent {
     pub(super) snapshot: Index,
     /// The last configuration in its snapshot or log.
     pub(super) config: Option<Config>,
+    /// What tells its log from one of another history.
+    pub(super) history: History,
     /// The term and stamp of entry 1, if the log still has it.
     first: Option<(Term, Stamp)>,
 }
@@ -71,6 +78,20 @@ impl Extent {
     /// Whether parts before its last entry cannot be read.
     pub fn has_gaps(&self) -> bool {
         self.lost_entries > 0 || self.lost_chunks > 0
+    }
+
+    /// Takes what the log says beside the entries.
+    fn complete(&mut self, own: &RecoveredPartition, is_old_copy: bool) {
+        let (term, index) = self.last;
+        let noted = own.commit;
+        let has_noted =
+            self.history.lineage.at(noted.index).is_some_and(|it| it.term == noted.term);
+        if has_noted && noted.index <= index && !self.has_gaps() {
+            self.history.commit = noted.index;
+        }
+        self.history.last = EntryId { term, index };
+        self.history.is_old_copy = own.damaged && is_old_copy;
+        self.damaged = own.damaged;
     }
 }
 
@@ -213,7 +234,8 @@ impl Reading {
     /// The survey, and the keys of the wanted partitions that the log has.
     pub fn finish(self) -> (Survey, BTreeMap<PartitionId, Keys>) {
         let Self { wal, mut collector } = self;
-        let (mut found, _) = wal.finish(Beginning::default());
+        let (mut found, wal) = wal.finish(Beginning::default());
+        let is_old_copy = notes_old_copy(wal.note_on_lives());
         let ring = found.partitions.remove(&PartitionId::RING_COPY).and_then(|own| own.snapshot);
         let ring = ring.and_then(|(.., chunks)| Ring::decode(chunks.first()?).ok());
         let mut survey = Survey { ring, needed_peers: found.damaged, ..Survey::default() };
@@ -226,7 +248,9 @@ impl Reading {
             collector.open(id, &own);
             let partition = collector.partitions.remove(&id).expect("it was just opened");
             survey.candidates.extend(own.hard_state.1);
-            survey.copies.insert(id, Extent { damaged: own.damaged, ..partition.extent.clone() });
+            let mut extent = partition.extent.clone();
+            extent.complete(&own, is_old_copy);
+            survey.copies.insert(id, extent);
             built.extend(partition.finish().map(|keys| (id, keys)));
         }
         if let Some(Keys { content: Content::Consensus(store, _), .. }) =
@@ -313,6 +337,8 @@ impl Loader for Collector {
         let (Partition { extent, builder, is_sound }, config) = self.partition(id, true);
         extent.snapshot = index;
         extent.last = (term, index);
+        let lineage = &mut extent.history.lineage;
+        *lineage = ending_with(core::mem::take(lineage), EntryId { term, index });
         match builder {
             Some(Builder::Consensus(replay)) if has_digest && extent.lost_chunks == 0 => {
                 *is_sound &= replay.has_right_keys();
@@ -343,7 +369,10 @@ impl Partition {
         let chunk =
             if is_old && number == 0 { format1::header(chunk)?.into() } else { Cow::from(chunk) };
         if number == 0 {
-            self.extent.config = config_in_header(&chunk).ok();
+            let mut header = Reader::new(&chunk);
+            self.extent.config = config_in_header(&mut header).ok();
+            let lineage = Answers::take(&mut header).and_then(|_| Lineage::take(&mut header));
+            self.extent.history.lineage = lineage.unwrap_or_default();
         }
         match &mut self.builder {
             None => {}
@@ -366,6 +395,10 @@ impl Partition {
         let extent = &mut self.extent;
         extent.lost_entries += index.previous().0.saturating_sub(extent.last.1.0);
         extent.last = (term, index);
+        let lineage = &mut extent.history.lineage;
+        if lineage.at(Index(u64::MAX)).is_none_or(|last| last.index < index && last.term < term) {
+            lineage.push(Origin { index, term, stamp: origin_stamp(bytes) });
+        }
         if let Some(config) = entry::config_of(bytes) {
             extent.config = Some(config);
         }
@@ -399,8 +432,7 @@ impl Partition {
 }
 
 /// The configuration in the header of a snapshot, behind its stamp and digest.
-fn config_in_header(header: &[u8]) -> Result<Config, Malformed> {
-    let mut reader = Reader::new(header);
-    reader.take(size_of::<Stamp>() + size_of::<u128>())?;
-    Config::take(&mut reader)
+fn config_in_header(header: &mut Reader<'_>) -> Result<Config, Malformed> {
+    header.take(size_of::<Stamp>() + size_of::<u128>())?;
+    Config::take(header)
 }

@@ -33,6 +33,7 @@ pub(crate) use large_calls::LargeCall;
 pub(crate) use lives::{HeardLives, LivesReport, Missed, OwnLives};
 use order::NewestHeartbeat;
 use rooms::Rooms;
+pub(crate) use stored_lives::notes_old_copy;
 
 /// One other node.
 #[derive(Clone, Debug)]

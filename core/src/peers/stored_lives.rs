@@ -9,6 +9,11 @@ use crate::bytes::{Malformed, Reader, put_u8, put_u32};
 use crate::ids::{Life, NodeId};
 use crate::peers::{HeardLives, Peers};
 
+/// Whether this note says that its disk is an old copy.
+pub(crate) fn notes_old_copy(note: &[u8]) -> bool {
+    note.first().is_some_and(|flag| *flag != 0)
+}
+
 impl Peers {
     pub(crate) fn encode_lives(&self) -> Vec<u8> {
         let mut bytes = Vec::new();

@@ -68,16 +68,22 @@ struct Report {
 }
 
 /// The log of one replica.
-#[derive(Clone, Debug)]
-struct History {
-    commit: Index,
-    last: EntryId,
-    lineage: Lineage,
-    is_witness: bool,
-    is_old_copy: bool,
+#[derive(Clone, Debug, Default)]
+pub(crate) struct History {
+    pub(crate) commit: Index,
+    pub(crate) last: EntryId,
+    pub(crate) lineage: Lineage,
+    pub(crate) is_witness: bool,
+    pub(crate) is_old_copy: bool,
 }
 
 impl History {
+    /// The history to keep.
+    pub(crate) fn best_of<'a>(all: &[&'a Self]) -> Option<&'a Self> {
+        let better = |best, next| if Self::outranks(next, best, all) { next } else { best };
+        all.iter().copied().reduce(better)
+    }
+
     fn generation(&self) -> u64 {
         self.last.term.generation()
     }
@@ -88,7 +94,7 @@ impl History {
     }
 
     /// Whether this log has all that the other has committed.
-    fn holds(&self, other: &Self) -> bool {
+    pub(crate) fn holds(&self, other: &Self) -> bool {
         self.last.index >= other.commit && !self.lineage.differs_at(&other.lineage, other.commit)
     }
 
@@ -344,8 +350,7 @@ impl Raft {
             all.insert(self.me, own);
         }
         let all: Vec<_> = all.into_values().collect();
-        let better = |best, next| if History::outranks(next, best, &all) { next } else { best };
-        all.iter().copied().reduce(better).expect("there is at least one history")
+        History::best_of(&all).expect("there is at least one history")
     }
 }
 

@@ -50,13 +50,13 @@ struct Entry {
 }
 
 /// The stamp that names a term, if these bytes are its first entry.
-pub(super) fn origin_stamp(bytes: &[u8]) -> Option<Stamp> {
+pub(crate) fn origin_stamp(bytes: &[u8]) -> Option<Stamp> {
     entry::decode(bytes).ok().map(|entry| entry.stamp).filter(|stamp| stamp.0 > 0)
 }
 
 /// The lineage of a snapshot that ends with `last`. Below the level of release 0.8, its header has
 /// none, and only the last term is known.
-pub(super) fn ending_with(mut lineage: Lineage, last: EntryId) -> Lineage {
+pub(crate) fn ending_with(mut lineage: Lineage, last: EntryId) -> Lineage {
     lineage.truncate(last.index);
     if last.index > Index(0) && lineage.at(last.index).is_none_or(|it| it.term != last.term) {
         lineage = Lineage::default();

@@ -90,9 +90,10 @@ use crate::rng::Chance;
 use crate::time::Instant;
 
 use crate::quorum::{Config, Configs};
+pub(crate) use histories::History;
 pub use histories::Side;
 pub(crate) use lead::Leading;
-pub(crate) use log::Log;
+pub(crate) use log::{Log, ending_with, origin_stamp};
 pub(crate) use progress::{Disk, Progress, State};
 
 /// The role of a replica in its partition.

@@ -132,7 +132,7 @@ pub(super) fn each_store(
         notes: choices.iter().filter_map(|choice| sources.note(choice)).collect(),
         partitions: choices.len(),
         lost: count(|it| matches!(it, Verdict::Damaged { .. } | Verdict::Missing(_))),
-        doubted: count(|it| matches!(it, Verdict::MayLackWrites(_))),
+        doubted: count(|it| matches!(it, Verdict::MayLackWrites(_) | Verdict::OtherHistory(_))),
         omission: sources.omission(),
     };
     gaps.notes.extend(gaps.omission.map(str::to_owned));

@@ -122,6 +122,11 @@ impl Sources {
             Verdict::MayLackWrites(nodes) => {
                 format!("may lack writes, without an intact copy of {}", listed(nodes))
             }
+            Verdict::OtherHistory(nodes) => format!(
+                "has another history at {}, whose writes are left out: export those directories \
+                 by themselves",
+                listed(nodes)
+            ),
             Verdict::Damaged { entries, chunks } => format!(
                 "is damaged: {entries} entries of its log and {chunks} parts of its snapshot \
                  cannot be read"

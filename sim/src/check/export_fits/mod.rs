@@ -73,6 +73,7 @@ impl fmt::Display for Part {
         let note = match self.verdict {
             Verdict::Complete if self.is_whole => "complete",
             Verdict::Complete | Verdict::MayLackWrites(_) => "may lack writes",
+            Verdict::OtherHistory(_) => "has another history",
             Verdict::Damaged { .. } | Verdict::Missing(_) => "damaged",
         };
         write!(out, "p{} up to {} ({note})", self.id.0, self.last.1.0)

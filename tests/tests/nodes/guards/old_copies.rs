@@ -27,6 +27,15 @@ fn keys(cluster: &Cluster, at: usize) -> Vec<String> {
     keys
 }
 
+/// The notes and the backup of an export that is incomplete.
+fn export(directories: &[PathBuf]) -> (String, String) {
+    let mut export = Command::new(binary());
+    let output = export.arg("export").args(directories).args(["--output", "-"]).output().unwrap();
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+    (text(&output.stderr), text(&output.stdout))
+}
+
 #[test]
 fn a_witness_stops_a_second_history_whose_files_are_then_set_aside() {
     let mut cluster = Cluster::start(3, &["--patience-ms", "500"]);
@@ -64,16 +73,16 @@ fn a_witness_stops_a_second_history_whose_files_are_then_set_aside() {
     assert!(said.contains("--accept-loss"), "{said}");
     connect(&cluster, 0).set::<_, _, ()>("stopped", 1).unwrap_err();
 
+    (0..3).for_each(|at| cluster.kill(at));
+    let (notes, backup) = export(&[0, 1, 2].map(|at| cluster.data_dir(at)));
+    assert!(notes.contains("has another history at nodes 1, 2"), "{notes}");
+    assert!(backup.contains("\r\nreal\r\n") && !backup.contains("\r\nother\r\n"), "{backup}");
+
     restart_with(&mut cluster, &["--accept-loss"]);
     until("all replicas are repaired", || (problems(&cluster, 0) == "[]").then_some(()));
     assert_eq!(keys(&cluster, 0), ["real", "shared"]);
 
-    let aside = cluster.data_dir(0).join("set-aside/1");
-    let backup = cluster.data_dir(0).with_extension("resp");
-    let mut export = Command::new(binary());
-    let output = export.arg("export").arg(aside).arg("--output").arg(&backup).output().unwrap();
     // One disk cannot prove that it has all writes of its history.
-    assert_eq!(output.status.code(), Some(3), "{output:?}");
-    let backup = String::from_utf8_lossy(&std::fs::read(backup).unwrap()).into_owned();
+    let (_, backup) = export(&[cluster.data_dir(0).join("set-aside/1")]);
     assert!(backup.contains("\r\nother\r\n") && !backup.contains("\r\nreal\r\n"), "{backup}");
 }
