@@ -254,7 +254,8 @@ impl Folder {
         // An older dump that returns has been put there on purpose.
         let mut new = Known { dumps: vec![digest], ..either.clone() };
         new.stayed.dumps = vec![identity];
-        let is_put_there = !self.record.known.stayed.has_dump_of(&Stayed::now(files));
+        let has_stayed = self.record.known.stayed.has_dump_of(&Stayed::now(files));
+        let is_put_there = !has_stayed && files.dump().is_file();
         let is_unread = new.unread_dump.take().is_some() || is_put_there;
         self.replace(files, either, new, || draft.publish(mode, is_unread))
     }

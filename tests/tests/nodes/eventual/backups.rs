@@ -53,14 +53,16 @@ fn consensus_keyspaces_are_left_out_only_on_request() {
 
 #[test]
 fn a_backup_without_a_majority_prunes_no_earlier_one() {
-    let flags = ["--eventual=0-15", "--patience-ms=500"];
-    let mut cluster = Cluster::start(3, &flags);
+    let mut cluster = Cluster::start(3, &["--eventual=0-15"]);
     await_healthy(&cluster);
     let folder = cluster.log_path(0).with_extension("saved");
     let place = format!("--backup-dir={}", folder.display());
-    let writer = cluster.join(&[&place, "--backup-keep=1", flags[1]]);
+    cluster.kill(0);
+    cluster.set_arguments(0, &[&place, "--backup-keep=1", "--patience-ms=500"]);
+    cluster.restart(0);
+    await_healthy(&cluster);
     let save = |cluster: &Cluster| {
-        until("it saves", || ask::<()>(&mut open(&cluster.url(writer)), "SAVE").ok());
+        until("it saves", || ask::<()>(&mut open(&cluster.url(0)), "SAVE").ok());
         std::fs::read_dir(&folder).unwrap().count()
     };
     let before = save(&cluster);
