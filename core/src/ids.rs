@@ -168,22 +168,6 @@ impl BatchId {
 pub struct Life(pub u64);
 
 impl Life {
-    /// The numbers of the lives in one generation of terms.
-    const PER_GENERATION: u64 = 1 << 22;
-    /// Leaves room for the lives of the last generation.
-    const MAX_GENERATION: u64 = 1 << 9;
-
-    /// The lowest number of a life whose disk knows this term. After an accepted loss, that is far
-    /// above the lives of the lost disks.
-    pub(crate) fn least_number_in(term: Term) -> u64 {
-        term.generation().min(Self::MAX_GENERATION) * Self::PER_GENERATION
-    }
-
-    /// The accepted losses that its node had seen when it began.
-    pub(crate) const fn generation(self) -> u64 {
-        self.number() / Self::PER_GENERATION
-    }
-
     /// The life with this number, which is below 2^32. `salt` is random for each life.
     #[must_use]
     pub const fn new(number: u64, salt: u32) -> Self {

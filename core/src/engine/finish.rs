@@ -91,7 +91,7 @@ impl Engine {
         if let Some(ring) = self.planner.read(partitions, context.config.bug) {
             self.ring.learn(ring, context);
         }
-        self.ring.save(context);
+        self.ring.save(partitions, context);
         self.ring.answer(context);
         clients.report_ready(&mut self.ring.reports, partitions, context);
         if !self.ring.reports.is_empty() {

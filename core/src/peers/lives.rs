@@ -132,8 +132,6 @@ impl HeardLives {
 pub(crate) struct OwnLives {
     /// The last life on the disk when this process started, or 0.
     previous: Life,
-    /// The generation of the first life of this process.
-    generation: u64,
     /// The latest lives on the disk when this process started, oldest first.
     earlier: Vec<Life>,
     /// The disk has missed a trusted life, and some replica is not repaired yet.
@@ -156,10 +154,9 @@ impl OwnLives {
         Self { previous, earlier, follows: previous, is_substitute, ..Self::default() }
     }
 
-    /// Takes the lives that the log lists. The last one is the present one.
+    /// Takes the lives that the log lists.
     pub(super) fn recall(&mut self, lives: &[Life]) {
         self.earlier = lives.to_vec();
-        self.generation = lives.last().map_or(0, |life| life.generation());
     }
 
     pub(crate) fn is_old_copy(&self) -> bool {
@@ -207,9 +204,7 @@ impl OwnLives {
         let oldest = planted!(oldest, flaw, RestartsHideLives => self.previous);
         let lacks = |life: Life| {
             let mut own_lives = self.earlier.iter().chain(&self.ended).chain([&Life(0), &own]);
-            // An accepted loss has given up what other disks of this node promised before it.
-            let is_given_up = life.generation() < self.generation;
-            !is_given_up && life.number() >= oldest.number() && own_lives.all(|it| *it != life)
+            life.number() >= oldest.number() && own_lives.all(|it| *it != life)
         };
         let lacks_any = report.is_some_and(|report| lacks(latest) || lacks(report.before));
         let lacks_any = planted!(lacks_any, flaw, SegmentsHideLives => false);

@@ -157,6 +157,11 @@ impl Raft {
         of_row().any(|(_, it)| it.history.commit >= own.commit)
     }
 
+    /// Whether the leader of this term has all entries that are committed here.
+    pub(crate) fn has_agreed(&self) -> bool {
+        self.leads() || self.following.agreed >= self.commit
+    }
+
     /// Sets the files aside, if this replica could be a witness.
     pub(crate) fn set_commits_aside<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         if compares(context) && self.commit > Index(0) {

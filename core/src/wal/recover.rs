@@ -296,8 +296,7 @@ impl WalRecovery {
             // record.
             unused_files.extend(self.orphans());
         }
-        let term = self.partitions.values().map(|replay| replay.hard_state.0).max();
-        let number = self.next_number().max(Life::least_number_in(term.unwrap_or_default()));
+        let number = self.next_number();
         let mut wal = Wal::empty(self.identity, self.segment_bytes, self.bug);
         wal.fsync = begin.fsync;
         wal.sync_every = begin.sync_every;

@@ -33,6 +33,14 @@ pub(super) fn store(context: &mut Context<'_>) {
     }
 }
 
+/// The other disk may have had further lives after the `known` one, which only lost disks have heard.
+/// Their promises need no other repair, so they must count as earlier than the next life here. The
+/// step shrinks with the numbers that are left, which so last for 700,000 replaced disks.
+fn above_unheard(known: Life) -> Life {
+    let numbers_left = u64::from(u32::MAX) - known.number();
+    Life::new(known.number() + (numbers_left >> 16), 0)
+}
+
 impl Engine {
     /// Compares this life with the one that a heartbeat from another node names. Returns false if
     /// the heartbeat must wait until this life is on disk.
@@ -63,7 +71,11 @@ impl Engine {
         self.shared.peers.own_lives.note_missed(missed);
         // The ring here is as old as the disk, so it may not know of other copies.
         let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
-        self.rise(known, others, out);
+        let above = match missed {
+            Missed::TrustedLife => above_unheard(known),
+            Missed::Substitutes => known,
+        };
+        self.rise(known, above, others, out);
         let context = &mut self.shared.context(out);
         self.partitions
             .each(context, |partition, context| partition.disk_forgot(missed, others, context));
@@ -82,16 +94,16 @@ impl Engine {
         let later = self.shared.outlived;
         if self.shared.begun && later != own && later.number() >= own.number() {
             out.events.push(Event::Outlived { life: own, later });
-            self.rise(later, false, out);
+            self.rise(later, later, false, out);
         }
     }
 
-    /// Begins a life above a known one. Forwarded commands bear numbers of the life that ends, so
-    /// their outcomes are lost.
-    fn rise(&mut self, above: Life, damaged: bool, out: &mut Outputs) {
+    /// Begins a life that follows a `known` one, with a number `above` this one. Forwarded commands
+    /// bear numbers of the life that ends, so their outcomes are lost.
+    fn rise(&mut self, known: Life, above: Life, damaged: bool, out: &mut Outputs) {
         let shared = &mut self.shared;
         let salt = shared.chance.bits() as u32;
-        shared.peers.own_lives.note_end(shared.life, above);
+        shared.peers.own_lives.note_end(shared.life, known);
         shared.wal.raise_life(above, salt, damaged);
         shared.life = shared.wal.life();
         shared.peers.has_stored_lives = false;

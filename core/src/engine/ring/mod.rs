@@ -145,9 +145,16 @@ impl RingFollower {
     }
 
     /// Writes the newest ring to the disk, unless an earlier one is on its way.
-    pub(super) fn save(&mut self, context: &mut Context<'_>) {
+    pub(super) fn save(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Some(ring) = self.next.take_if(|_| self.saving.is_none()) else { return };
         cold_path();
+        // A start with this ring would delete these replicas, and an export would skip them.
+        let served = context.ring.partitioning().each_partition();
+        for id in served.filter(|id| ring.has_dropped(*id)) {
+            if let Some(replica) = partitions.get_mut(id).and_then(|it| it.replica.as_mut()) {
+                replica.prepare_drop(context);
+            }
+        }
         let id = PartitionId::RING_COPY;
         let disk = &mut context.out.disk;
         context.wal.begin_snapshot(id, Index(ring.epoch().0), Term(0), true);
@@ -350,9 +357,6 @@ impl Engine {
             let served = before.filter(|before| before.partitioning().has(id));
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
-                if served.is_some_and(|before| before.reshard().is_none()) {
-                    replica.miss_resharding(context);
-                }
                 self.partitions.shadows.inherit(replica.base.take_shadowed());
                 self.ring.former.keep(&mut replica, context.config.bug);
                 served

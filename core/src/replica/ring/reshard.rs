@@ -92,10 +92,12 @@ impl Replica {
         (sealed && !self.channels.has_events()).then(|| self.base.log_time(context))
     }
 
-    /// A whole resharding has passed without this node. Old copies of disks may have run it, and
-    /// have left no log to compare with. So the committed entries here must outlast the deletion.
-    pub(crate) fn miss_resharding(&mut self, context: &mut Context<'_>) {
-        if !self.base.store.is_sealed() {
+    /// A resharding has replaced the partition. If this replica has missed the end of it, old
+    /// copies of disks may have run it, and have left no log to compare with. So the committed
+    /// entries here must outlast the deletion.
+    pub(crate) fn prepare_drop(&mut self, context: &mut Context<'_>) {
+        let has_taken_part = context.ring.reshard().is_some() && self.base.raft.has_agreed();
+        if !has_taken_part && !self.base.store.is_sealed() {
             self.base.raft.set_commits_aside(&mut context.raft());
         }
     }
