@@ -13,7 +13,7 @@ const LEAST: u64 = 1 << 20;
 
 /// The sizes that no request may exceed, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     /// A request at any door.
     pub request: usize,
     /// An answer, and what one write builds. See [`Limits::result_bytes`].
@@ -28,7 +28,7 @@ impl Default for Bounds {
 
 impl Bounds {
     /// The bounds of a node with these settings.
-    pub fn of(settings: &Settings) -> Self {
+    pub(crate) fn of(settings: &Settings) -> Self {
         match settings.own.max_result_bytes {
             0 => system::memory_limit().map_or_else(Self::default, |it| Self::for_memory(it.bytes)),
             bytes => Self::with_result(bytes),
@@ -46,18 +46,18 @@ impl Bounds {
     }
 
     /// The limits of an engine.
-    pub fn limits(self) -> Limits {
+    pub(crate) fn limits(self) -> Limits {
         Limits { command_bytes: self.request, result_bytes: self.result, ..Limits::default() }
     }
 
     /// The most values in a request or an answer that a door holds one by one. Each takes far more
     /// memory there than on the wire.
-    pub fn values(self) -> usize {
+    pub(crate) fn values(self) -> usize {
         self.result / 64
     }
 
     /// The error for a request that is too large.
-    pub fn too_large(self) -> String {
+    pub(crate) fn too_large(self) -> String {
         format!("a request has at most {}", Size(self.request))
     }
 }

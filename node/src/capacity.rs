@@ -14,7 +14,7 @@ use crate::system::{self, Bound};
 
 /// The limits of a node, shared by its engines.
 #[derive(Debug)]
-pub struct Capacities {
+pub(crate) struct Capacities {
     /// The memory of the process, if it is known.
     bound: Option<Bound>,
     /// `max-disk`; 0: none.
@@ -35,7 +35,7 @@ struct State {
 
 impl Capacities {
     /// The limits that the node starts with.
-    pub fn new(settings: &Settings) -> Self {
+    pub(crate) fn new(settings: &Settings) -> Self {
         let own = &settings.own;
         let usages = vec![Usage::default(); settings.shared.engines.into()];
         let state = State {
@@ -49,14 +49,14 @@ impl Capacities {
     }
 
     /// Changes `maxmemory`, and logs the new limit.
-    pub fn set_memory(&self, bytes: u64) {
+    pub(crate) fn set_memory(&self, bytes: u64) {
         if std::mem::replace(&mut self.state().max_memory, bytes) != bytes {
             self.log();
         }
     }
 
     /// Changes `maxmemory-policy`.
-    pub fn set_policy(&self, policy: Policy) {
+    pub(crate) fn set_policy(&self, policy: Policy) {
         let mut state = self.state();
         if std::mem::replace(&mut state.policy, policy) != policy {
             state.ceiling = Ceiling::default();
@@ -64,7 +64,7 @@ impl Capacities {
     }
 
     /// Bytes that the files may take on a volume with this room.
-    pub fn disk(&self, volume: u64) -> u64 {
+    pub(crate) fn disk(&self, volume: u64) -> u64 {
         if self.max_disk > 0 { volume.min(self.max_disk) } else { volume }
     }
 
@@ -75,7 +75,7 @@ impl Capacities {
     }
 
     /// Takes what an engine uses, and returns its capacity on a volume with this room.
-    pub fn exchange(&self, engine: EngineId, usage: Usage, volume: u64) -> Capacity {
+    pub(crate) fn exchange(&self, engine: EngineId, usage: Usage, volume: u64) -> Capacity {
         let mut state = self.state();
         let own = usize::from(engine.0);
         let before = std::mem::take(&mut state.usages[own]);
@@ -116,7 +116,7 @@ impl Capacities {
     }
 
     /// Writes the limit of memory to the log, with its origin.
-    pub fn log(&self) {
+    pub(crate) fn log(&self) {
         let set = self.state().max_memory;
         let derived = self.derived();
         match (set, self.bound) {

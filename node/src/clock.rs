@@ -9,26 +9,26 @@ use driftless_core::{Instant as Moment, Now, WallTime};
 /// Each reading of the monotonic clock is greater than the last. It includes the time in
 /// suspension: a leader that wakes up must not rely on its old lease.
 #[derive(Debug)]
-pub struct Clock {
+pub(crate) struct Clock {
     origin: Origin,
     last: u64,
 }
 
 impl Clock {
     /// A clock that starts now. Moments of different clocks cannot be compared.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { origin: Origin::now(), last: 0 }
     }
 
     /// Reads both clocks.
-    pub fn now(&mut self) -> Now {
+    pub(crate) fn now(&mut self) -> Now {
         let elapsed = self.elapsed();
         self.last = elapsed.max(self.last + 1);
         Now { mono: Moment(self.last), wall: wall() }
     }
 
     /// Converts a moment to the operating system's clock, for timers.
-    pub fn system(&self, moment: Moment) -> Instant {
+    pub(crate) fn system(&self, moment: Moment) -> Instant {
         Instant::now() + Duration::from_nanos(moment.0.saturating_sub(self.elapsed()))
     }
 

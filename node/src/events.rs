@@ -23,7 +23,7 @@ macro_rules! events {
     ($($event:pat => $level:ident $text:literal $($field:ident)*;)*) => {
         /// Writes an event of an engine or of gossip to the log, and to the recent events unless it
         /// is for debugging.
-        pub fn report(engine: Option<EngineId>, event: &Event, status: &NodeStatus) {
+        pub(crate) fn report(engine: Option<EngineId>, event: &Event, status: &NodeStatus) {
             let engine = engine.map(|engine| engine.0);
             match *event {
                 $($event => {
@@ -310,7 +310,7 @@ impl Change {
 /// Changes that many partitions undergo at once, such as elections at a start. One line reports all
 /// partitions with the same change.
 #[derive(Debug, Default)]
-pub struct PartitionChanges {
+pub(crate) struct PartitionChanges {
     /// The partitions of each change.
     gathered: Vec<(Change, Vec<PartitionId>)>,
     since: Instant,
@@ -320,7 +320,13 @@ pub struct PartitionChanges {
 
 impl PartitionChanges {
     /// Gathers the event, if it is such a change.
-    pub fn gather(&mut self, engine: EngineId, now: Instant, event: &Event, status: &NodeStatus) {
+    pub(crate) fn gather(
+        &mut self,
+        engine: EngineId,
+        now: Instant,
+        event: &Event,
+        status: &NodeStatus,
+    ) {
         let (partition, change) = match *event {
             Event::Leading { partition, .. } => (partition, Change::Leads),
             Event::SteppedDown { partition, why, .. } => (partition, Change::Lost(why)),
@@ -355,14 +361,14 @@ impl PartitionChanges {
     }
 
     /// Reports the changes that were gathered for long enough.
-    pub fn report_in_time(&mut self, engine: EngineId, now: Instant, status: &NodeStatus) {
+    pub(crate) fn report_in_time(&mut self, engine: EngineId, now: Instant, status: &NodeStatus) {
         if now.since(self.since) >= TOGETHER {
             self.report(engine, status);
         }
     }
 
     /// Reports all changes that were gathered.
-    pub fn report(&mut self, engine: EngineId, status: &NodeStatus) {
+    pub(crate) fn report(&mut self, engine: EngineId, status: &NodeStatus) {
         let engine = engine.0;
         for (change, partitions) in self.gathered.drain(..) {
             let partitions = ranges(partitions);

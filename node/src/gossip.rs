@@ -35,7 +35,7 @@ const IDLE: Duration = Duration::from_secs(1);
 const UPDATE_EVERY: Duration = Duration::from_secs(1);
 
 /// The parts of the gossip task.
-pub struct Gossip {
+pub(crate) struct Gossip {
     /// The membership protocol.
     pub cluster: Cluster,
     /// Its socket.

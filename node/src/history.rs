@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 use crate::status::{self, EngineFacts};
 
 /// Length of a sample.
-pub const SPAN: Duration = Duration::from_secs(10);
+pub(crate) const SPAN: Duration = Duration::from_secs(10);
 
 /// Largest number of samples: an hour.
 const MOST: usize = 360;
 
 /// The work of ten seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// End of the sample, in milliseconds since 1970. A multiple of [`SPAN`], so that samples of
     /// all nodes match.
     pub at: u64,
@@ -35,7 +35,7 @@ pub struct Sample {
 
 /// The samples of the last hour.
 #[derive(Debug, Default)]
-pub struct History {
+pub(crate) struct History {
     samples: VecDeque<Sample>,
     /// Totals at the end of the last sample.
     before: Option<Sample>,
@@ -43,7 +43,7 @@ pub struct History {
 
 impl History {
     /// Ends a sample at `at`.
-    pub fn note(&mut self, at: u64, engines: &[EngineFacts]) {
+    pub(crate) fn note(&mut self, at: u64, engines: &[EngineFacts]) {
         let totals = Sample {
             at,
             commands: engines.iter().map(|engine| engine.counts.commands).sum(),
@@ -63,7 +63,7 @@ impl History {
     }
 
     /// Samples that ended after `at`.
-    pub fn after(&self, at: u64) -> Vec<Sample> {
+    pub(crate) fn after(&self, at: u64) -> Vec<Sample> {
         self.samples.iter().filter(|sample| sample.at > at).cloned().collect()
     }
 }
@@ -84,7 +84,7 @@ impl Sample {
     }
 
     /// Adds the sample of another node for the same time.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.commands += other.commands;
         self.errors += other.errors;
         self.keys += other.keys;

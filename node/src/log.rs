@@ -100,7 +100,7 @@ pub fn finish(last_words: Option<&str>) {
 }
 
 /// The number of lines that could not be written.
-pub fn lost_lines() -> u64 {
+pub(crate) fn lost_lines() -> u64 {
     QUEUE.lost()
 }
 
@@ -163,7 +163,7 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
 }
 
 /// The filter that the setting `log-level` stands for.
-pub fn filter(level: &str) -> Result<EnvFilter, NodeError> {
+pub(crate) fn filter(level: &str) -> Result<EnvFilter, NodeError> {
     let directives: Vec<_> = level.split(',').map(in_own_words).collect();
     let wrong = |problem| NodeError::setting("log-level", problem);
     // A filter takes an unknown word for the name of a module, and then logs nothing else.
@@ -197,14 +197,14 @@ fn keep<S: 'static>(filter: Handle<EnvFilter, S>) {
 }
 
 /// Changes the level of the log. The level is a word of Redis's `loglevel`.
-pub fn set_level(word: &str) {
+pub(crate) fn set_level(word: &str) {
     if let Some(change) = FILTER.get() {
         change(EnvFilter::new(in_own_words(word)));
     }
 }
 
 /// The word of Redis's `loglevel` that is nearest to a level of this node.
-pub fn level_in_redis_words(level: &str) -> &'static str {
+pub(crate) fn level_in_redis_words(level: &str) -> &'static str {
     match in_own_words(level).to_ascii_lowercase().as_str() {
         "trace" | "debug" => "debug",
         "warn" | "error" => "warning",

@@ -25,7 +25,7 @@ const SLOW_THREADS: usize = 1;
 
 /// The threads of a node that run long commands.
 #[derive(Clone, Debug)]
-pub struct LongCommands {
+pub(crate) struct LongCommands {
     #[cfg(not(madsim))]
     commands: Sender<Job>,
     #[cfg(not(madsim))]
@@ -41,7 +41,7 @@ type Job = (Arc<Inbox>, Work);
 #[cfg(not(madsim))]
 impl LongCommands {
     /// Starts the threads. They end when the last copy of this value is dropped.
-    pub fn start() -> std::io::Result<Self> {
+    pub(crate) fn start() -> std::io::Result<Self> {
         Ok(Self {
             commands: start_threads("long", THREADS)?,
             queries: start_threads("search", THREADS)?,
@@ -50,7 +50,7 @@ impl LongCommands {
     }
 
     /// Runs a command. The engine gets a note with the result.
-    pub fn run(&self, from: &Arc<Inbox>, work: Work) {
+    pub(crate) fn run(&self, from: &Arc<Inbox>, work: Work) {
         let jobs = match work.pool() {
             Pool::Queries => &self.queries,
             Pool::SlowQueries => &self.slow_queries,
@@ -102,12 +102,12 @@ fn next(waiting: &Mutex<Receiver<Job>>) -> Option<Job> {
 #[cfg(madsim)]
 impl LongCommands {
     /// Needs no thread.
-    pub fn start() -> std::io::Result<Self> {
+    pub(crate) fn start() -> std::io::Result<Self> {
         Ok(Self {})
     }
 
     /// Runs a command at once.
-    pub fn run(&self, from: &Arc<Inbox>, work: Work) {
+    pub(crate) fn run(&self, from: &Arc<Inbox>, work: Work) {
         from.push(Note::Worked(work.run()));
     }
 }

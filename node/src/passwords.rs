@@ -45,7 +45,7 @@ struct Job {
 
 /// Checks passwords for the engines.
 #[derive(Clone)]
-pub struct Passwords {
+pub(crate) struct Passwords {
     checker: Arc<Checker>,
     /// Takes each job with the address of its client, without the port.
     #[cfg(not(madsim))]
@@ -68,7 +68,7 @@ impl fmt::Debug for Passwords {
 #[cfg(not(madsim))]
 impl Passwords {
     /// Starts the thread. It ends when the last copy of this value is dropped.
-    pub fn start() -> std::io::Result<Self> {
+    pub(crate) fn start() -> std::io::Result<Self> {
         let checker = Arc::new(Checker::new()?);
         let (jobs, requests) = channel();
         let worker = checker.clone();
@@ -80,7 +80,7 @@ impl Passwords {
 
     /// Checks passwords from a client at `peer`. The engine gets a note with the result. It gets
     /// the note at once if the password is cached.
-    pub fn ask(&self, from: &Arc<Inbox>, peer: &str, work: SecretWork) {
+    pub(crate) fn ask(&self, from: &Arc<Inbox>, peer: &str, work: SecretWork) {
         let job = Job { from: from.clone(), work };
         let Some(job) = self.checker.answer_if_cached(job) else { return };
         let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host).to_owned();
@@ -123,12 +123,12 @@ fn serve(checker: &Checker, requests: &Receiver<(String, Job)>) {
 #[cfg(madsim)]
 impl Passwords {
     /// Needs no thread.
-    pub fn start() -> std::io::Result<Self> {
+    pub(crate) fn start() -> std::io::Result<Self> {
         Ok(Self { checker: Arc::new(Checker::new()?) })
     }
 
     /// Checks passwords at once.
-    pub fn ask(&self, from: &Arc<Inbox>, _: &str, work: SecretWork) {
+    pub(crate) fn ask(&self, from: &Arc<Inbox>, _: &str, work: SecretWork) {
         self.checker.check_all(from, &work);
     }
 }

@@ -11,4 +11,4 @@
 include!("../proto/generated/node.rs");
 
 /// The encoded description of the protocol, for reflection.
-pub const DESCRIPTION: &[u8] = include_bytes!("../proto/generated/description.bin");
+pub(crate) const DESCRIPTION: &[u8] = include_bytes!("../proto/generated/description.bin");

@@ -19,7 +19,7 @@ use crate::{log, net};
 
 /// Limits on the clients of one engine.
 #[derive(Clone, Copy, Debug)]
-pub struct ClientLimits {
+pub(crate) struct ClientLimits {
     /// Most clients at a time.
     pub count: usize,
     /// Bytes of unread answers at which a client is disconnected.
@@ -30,7 +30,7 @@ pub struct ClientLimits {
 
 /// The current values.
 #[derive(Debug)]
-pub struct RuntimeSettings {
+pub(crate) struct RuntimeSettings {
     /// The limits of memory and disk.
     pub capacities: Capacities,
     pub(crate) admission: Arc<Admission>,
@@ -61,7 +61,7 @@ struct Doors {
 
 impl RuntimeSettings {
     /// The values that the node starts with.
-    pub fn new(settings: &Settings) -> Self {
+    pub(crate) fn new(settings: &Settings) -> Self {
         let most = settings.own.max_clients as usize;
         let capacities = Capacities::new(settings);
         let bounds = Bounds::of(settings);
@@ -89,7 +89,7 @@ impl RuntimeSettings {
     }
 
     /// Changes a setting, given by its name for CONFIG.
-    pub fn set(&self, name: &str, value: &str) {
+    pub(crate) fn set(&self, name: &str, value: &str) {
         let number = value.parse::<u64>().unwrap_or(0);
         match name {
             "maxclients" => {
@@ -118,24 +118,24 @@ impl RuntimeSettings {
     }
 
     /// Time after which a silent client is disconnected, if there is a limit.
-    pub fn client_timeout(&self) -> Option<Duration> {
+    pub(crate) fn client_timeout(&self) -> Option<Duration> {
         let seconds = self.client_timeout.load(Ordering::Relaxed);
         (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 
     /// Time after which the system probes the machine of a new, silent client, if it does so.
-    pub fn keepalive(&self) -> Option<Duration> {
+    pub(crate) fn keepalive(&self) -> Option<Duration> {
         let seconds = self.tcp_keepalive.load(Ordering::Relaxed);
         (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 
     /// The largest request and the largest result.
-    pub fn bounds(&self) -> Bounds {
+    pub(crate) fn bounds(&self) -> Bounds {
         self.bounds
     }
 
     /// Limits for the clients of one engine.
-    pub fn client_limits(&self) -> ClientLimits {
+    pub(crate) fn client_limits(&self) -> ClientLimits {
         ClientLimits {
             count: self.most_clients().div_ceil(self.engines),
             output_bytes: self.client_output_bytes.load(Ordering::Relaxed),
@@ -154,7 +154,7 @@ impl RuntimeSettings {
     }
 
     /// Places for the clients of one port.
-    pub fn places(&self) -> Arc<Semaphore> {
+    pub(crate) fn places(&self) -> Arc<Semaphore> {
         let mut doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
         let places = Arc::new(Semaphore::new(doors.most));
         doors.places.push(places.clone());

@@ -43,35 +43,34 @@ use driftless_core::{
 use tokio::sync::{Notify, watch};
 
 pub(crate) use announced::{Announced, Schedule, TlsUse};
-pub use backups::{BackupFile, Backups};
+pub(crate) use backups::{BackupFile, Backups};
 pub(crate) use backups::{BackupListing, ListedBackup};
-pub use door_ports::DoorPorts;
-pub use driftless_core::engine::{Health, Obstacle};
+pub(crate) use door_ports::DoorPorts;
+pub(crate) use driftless_core::engine::{Health, Obstacle};
 pub(crate) use early_clients::{EarlyClient, EarlyClients};
-pub use eventual::{
-    EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
-    eventual_replicas,
+pub(crate) use eventual::{
+    EventualPartitionFacts, eventual_counts, eventual_partitions, eventual_replicas,
 };
 pub(crate) use footprints::Footprint;
 pub(crate) use health::named;
-pub use histories::HistoryFacts;
+pub(crate) use histories::HistoryFacts;
 pub(crate) use loading::{Loading, Reading};
 pub(crate) use names::announced_host;
-pub use progress::Progress;
+pub(crate) use progress::Progress;
 pub(crate) use recent_errors::AgedError;
 
 use crate::clock;
 use crate::log_end::LogEnd;
 
 /// Greatest age of an engine's facts while the engine takes turns.
-pub const UPDATE_EVERY: Span = Span::millis(200);
+pub(crate) const UPDATE_EVERY: Span = Span::millis(200);
 
 /// The keyspace of HTTP, gRPC and lines.
-pub const KEYSPACE_OF_DOORS: Keyspace = Keyspace(0);
+pub(crate) const KEYSPACE_OF_DOORS: Keyspace = Keyspace(0);
 
 /// The status of a node.
 #[derive(Debug)]
-pub struct NodeStatus {
+pub(crate) struct NodeStatus {
     /// This node.
     pub node: NodeId,
     /// The backups that it writes.
@@ -112,7 +111,7 @@ pub struct NodeStatus {
 
 /// An event of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecentEvent {
+pub(crate) struct RecentEvent {
     /// Counts all events of this run.
     pub number: u64,
     /// Time of the event, in milliseconds since 1970.
@@ -123,7 +122,7 @@ pub struct RecentEvent {
 
 /// The facts about an engine.
 #[derive(Clone, Debug, Default)]
-pub struct EngineFacts {
+pub(crate) struct EngineFacts {
     /// All its partitions, in order. Those without a replica on this node have only a leader.
     pub partitions: Vec<PartitionFacts>,
     /// The counters of those partitions.
@@ -164,7 +163,7 @@ pub struct EngineFacts {
 
 /// The facts about a partition.
 #[derive(Clone, Copy, Debug)]
-pub struct PartitionFacts {
+pub(crate) struct PartitionFacts {
     /// Its id.
     pub partition: PartitionId,
     /// Its leader, as far as this node knows.
@@ -175,7 +174,7 @@ pub struct PartitionFacts {
 
 /// The facts about a replica.
 #[derive(Clone, Copy, Debug)]
-pub struct ReplicaFacts {
+pub(crate) struct ReplicaFacts {
     /// Its role.
     pub role: Role,
     /// Its term.
@@ -205,7 +204,7 @@ pub struct ReplicaFacts {
 
 /// Numbers of keys.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct KeyCounts {
+pub(crate) struct KeyCounts {
     /// All keys.
     pub all: u64,
     /// Keys by [`store::Type`].
@@ -216,7 +215,7 @@ pub struct KeyCounts {
 
 /// The facts about a member of the cluster.
 #[derive(Clone, Debug)]
-pub struct MemberFacts {
+pub(crate) struct MemberFacts {
     /// Address of its engines and of its gossip.
     pub address: SocketAddr,
     /// The verdict of gossip.
@@ -231,7 +230,7 @@ pub struct MemberFacts {
 
 impl NodeStatus {
     /// The status at the start of a node.
-    pub fn new(node: NodeId, ring: Ring, engines: u8) -> Self {
+    pub(crate) fn new(node: NodeId, ring: Ring, engines: u8) -> Self {
         Self {
             node,
             backups: Backups::default(),
@@ -265,7 +264,7 @@ impl NodeStatus {
     }
 
     /// Notes that the node is about to stop, so that load balancers choose another one.
-    pub fn begin_stop(&self) {
+    pub(crate) fn begin_stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
     }
 
@@ -274,17 +273,17 @@ impl NodeStatus {
     }
 
     /// The newest ring that an engine of this node follows.
-    pub fn ring(&self) -> Arc<Ring> {
+    pub(crate) fn ring(&self) -> Arc<Ring> {
         lock(&self.ring).clone()
     }
 
     /// The partitions that serve the keys, by that ring.
-    pub fn partitioning(&self) -> Partitioning {
+    pub(crate) fn partitioning(&self) -> Partitioning {
         *lock(&self.ring).partitioning()
     }
 
     /// Takes the ring of an engine, if it is newer.
-    pub fn update_ring(&self, ring: &Arc<Ring>) {
+    pub(crate) fn update_ring(&self, ring: &Arc<Ring>) {
         let mut known = lock(&self.ring);
         if ring.epoch() > known.epoch() {
             let (from, to) = (known.level().0, ring.level().0);
@@ -298,12 +297,12 @@ impl NodeStatus {
     }
 
     /// Whether this node has a whole replica of a partition, and keeps it.
-    pub fn keeps(&self, partition: PartitionId) -> bool {
+    pub(crate) fn keeps(&self, partition: PartitionId) -> bool {
         lock(&self.ring).keeps(self.node, partition)
     }
 
     /// Whether a node was removed and has not returned.
-    pub fn is_gone(&self, node: NodeId) -> bool {
+    pub(crate) fn is_gone(&self, node: NodeId) -> bool {
         let removed = matches!(self.ring().member(node), Some((_, State::Out)));
         removed && lock(&self.members).get(&node).is_none_or(|it| it.liveness != Liveness::Alive)
     }
@@ -319,7 +318,7 @@ impl NodeStatus {
     }
 
     /// Copies the facts about an engine.
-    pub fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
+    pub(crate) fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
         lock(&self.commands).insert(id, engine.commands_by_partition().collect());
         lock(&self.across).insert(id, engine.across_counts());
         self.crossings.update(id, engine);
@@ -359,7 +358,7 @@ impl NodeStatus {
     }
 
     /// Notifies watchers of the partitions that changed in the last turn of an engine.
-    pub fn publish_changes(&self, engine: &Engine) {
+    pub(crate) fn publish_changes(&self, engine: &Engine) {
         if self.changes.receiver_count() == 0 {
             return;
         }
@@ -375,17 +374,17 @@ impl NodeStatus {
     }
 
     /// Is notified whenever a partition of this node may have changed.
-    pub fn changes(&self) -> watch::Receiver<()> {
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
     /// The last known change of a partition of this node, recorded only while there are watchers.
-    pub fn last_change(&self, partition: PartitionId) -> u64 {
+    pub(crate) fn last_change(&self, partition: PartitionId) -> u64 {
         lock(&self.changed).get(&partition).copied().unwrap_or(0)
     }
 
     /// Copies the verdicts of gossip on all nodes, this one included.
-    pub fn update_members(&self, cluster: &Cluster) {
+    pub(crate) fn update_members(&self, cluster: &Cluster) {
         let now = clock::wall().0 / 1_000;
         let mut members = lock(&self.members);
         for member in cluster.members() {
@@ -403,29 +402,29 @@ impl NodeStatus {
     }
 
     /// All known nodes, this one included, without the removed ones.
-    pub fn members(&self) -> BTreeMap<NodeId, MemberFacts> {
+    pub(crate) fn members(&self) -> BTreeMap<NodeId, MemberFacts> {
         let mut members = lock(&self.members).clone();
         members.retain(|node, _| !self.is_gone(*node));
         members
     }
 
     /// Records an event that an operator should see.
-    pub fn record_event(&self, what: String) {
+    pub(crate) fn record_event(&self, what: String) {
         self.events.record(what);
     }
 
     /// The events after number `number`, as far as they are kept.
-    pub fn events_after(&self, number: u64) -> Vec<RecentEvent> {
+    pub(crate) fn events_after(&self, number: u64) -> Vec<RecentEvent> {
         self.events.after(number)
     }
 
     /// The facts about each engine.
-    pub fn engines(&self) -> Vec<EngineFacts> {
+    pub(crate) fn engines(&self) -> Vec<EngineFacts> {
         self.engines.iter().map(|engine| lock(engine).clone()).collect()
     }
 
     /// The facts about a partition.
-    pub fn partition(&self, partition: PartitionId) -> Option<PartitionFacts> {
+    pub(crate) fn partition(&self, partition: PartitionId) -> Option<PartitionFacts> {
         let engine = partition.engine(self.engines.len() as u8);
         let facts = lock(&self.engines[usize::from(engine.0)]);
         let at = facts.partitions.binary_search_by_key(&partition, |facts| facts.partition).ok()?;
@@ -433,13 +432,13 @@ impl NodeStatus {
     }
 
     /// Whether the keyspace of the doors is eventual.
-    pub fn has_eventual_doors(&self) -> bool {
+    pub(crate) fn has_eventual_doors(&self) -> bool {
         lock(&self.ring).eventual_keyspaces().has(KEYSPACE_OF_DOORS)
     }
 
     /// The leader of a key's partition, or the first node of an eventual one. If it is unknown, the
     /// node that the ring prefers.
-    pub fn server_of(&self, key: &[u8]) -> NodeId {
+    pub(crate) fn server_of(&self, key: &[u8]) -> NodeId {
         let ring = self.ring();
         let partition = ring.partitioning_for(KEYSPACE_OF_DOORS).partition_of(key);
         let server = if ring.is_eventual(partition) {
@@ -459,17 +458,17 @@ impl NodeStatus {
 }
 
 /// Reads of a value in all engines: GET, and the command that doors use to read the deadline too.
-pub fn gets(engines: &[EngineFacts]) -> u64 {
+pub(crate) fn gets(engines: &[EngineFacts]) -> u64 {
     calls(engines, CommandId::named("get")) + calls(engines, CommandId::named("getttl"))
 }
 
 /// Calls of a command in all engines.
-pub fn calls(engines: &[EngineFacts], command: CommandId) -> u64 {
+pub(crate) fn calls(engines: &[EngineFacts], command: CommandId) -> u64 {
     engines.iter().filter_map(|engine| engine.calls.get(command.at())).sum()
 }
 
 /// Sum of one histogram over all engines.
-pub fn times(engines: &[EngineFacts], of: impl Fn(&EngineFacts) -> &Histogram) -> Histogram {
+pub(crate) fn times(engines: &[EngineFacts], of: impl Fn(&EngineFacts) -> &Histogram) -> Histogram {
     let mut all = Histogram::default();
     for engine in engines {
         all.add(of(engine));
@@ -478,19 +477,21 @@ pub fn times(engines: &[EngineFacts], of: impl Fn(&EngineFacts) -> &Histogram) -
 }
 
 /// The replicas on this node.
-pub fn replicas(engines: &[EngineFacts]) -> impl Iterator<Item = (PartitionId, ReplicaFacts)> {
+pub(crate) fn replicas(
+    engines: &[EngineFacts],
+) -> impl Iterator<Item = (PartitionId, ReplicaFacts)> {
     let partitions = engines.iter().flat_map(|engine| &engine.partitions);
     partitions.filter_map(|facts| Some((facts.partition, facts.replica?)))
 }
 
 /// The replicas on this node that lead.
-pub fn led(engines: &[EngineFacts]) -> impl Iterator<Item = (PartitionId, ReplicaFacts)> {
+pub(crate) fn led(engines: &[EngineFacts]) -> impl Iterator<Item = (PartitionId, ReplicaFacts)> {
     replicas(engines).filter(|(_, replica)| replica.role == Role::Leader)
 }
 
 /// The keys that this node counts, so that the sum over all nodes has each key once. A leader
 /// counts them, or the first node of an eventual partition.
-pub fn counted_keys(engines: &[EngineFacts]) -> KeyCounts {
+pub(crate) fn counted_keys(engines: &[EngineFacts]) -> KeyCounts {
     let led = led(engines).map(|(_, replica)| replica.key_counts());
     let first = eventual_replicas(engines).filter(|replica| replica.is_first);
     led.chain(first.map(|replica| replica.keys)).fold(KeyCounts::default(), KeyCounts::plus)
@@ -516,19 +517,19 @@ impl KeyCounts {
 
 impl EngineFacts {
     /// Errors in answers to clients.
-    pub fn all_errors(&self) -> u64 {
+    pub(crate) fn all_errors(&self) -> u64 {
         self.errors.iter().map(|(_, count)| count).sum()
     }
 }
 
 impl ReplicaFacts {
     /// The numbers of its keys.
-    pub fn key_counts(&self) -> KeyCounts {
+    pub(crate) fn key_counts(&self) -> KeyCounts {
         KeyCounts { all: self.keys, by_type: self.keys_by_type, expiring: self.expiring }
     }
 
     /// Entries in its log that are not applied yet.
-    pub fn lag(&self) -> u64 {
+    pub(crate) fn lag(&self) -> u64 {
         self.last.saturating_sub(self.applied)
     }
 }

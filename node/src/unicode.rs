@@ -13,7 +13,7 @@ pub fn read_file(path: &Path) -> io::Result<String> {
 }
 
 /// Decodes UTF-8, or the encoding that a byte order mark names. An error names the line.
-pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
+pub(crate) fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
     let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
     if !is_malformed {
         return Ok(text);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use driftless_core::command::connection::Process;
 
 #[doc(inline)]
-pub use crate::system::Volume;
+pub(crate) use crate::system::Volume;
 use crate::system::{self, Counted, Held};
 
 static ALLOCATOR: OnceLock<Box<dyn Fn() -> Option<usize> + Send + Sync>> = OnceLock::new();
@@ -43,7 +43,7 @@ pub fn usage() -> Option<Process> {
 }
 
 /// Processor time of this thread. A simulated node uses none.
-pub fn thread_time() -> Duration {
+pub(crate) fn thread_time() -> Duration {
     if cfg!(madsim) {
         return Duration::ZERO;
     }
@@ -53,7 +53,7 @@ pub fn thread_time() -> Duration {
 
 /// Files and connections of this process.
 #[derive(Clone, Copy, Debug)]
-pub struct OpenFiles {
+pub(crate) struct OpenFiles {
     /// Number of open files.
     pub open: usize,
     /// Limit of open files.
@@ -61,7 +61,7 @@ pub struct OpenFiles {
 }
 
 /// Open files of this process, if known.
-pub fn open_files() -> Option<OpenFiles> {
+pub(crate) fn open_files() -> Option<OpenFiles> {
     let open = std::fs::read_dir(system::OPEN_FILES).ok()?.count();
     let most = rustix::process::getrlimit(rustix::process::Resource::Nofile).current?;
     Some(OpenFiles { open, most })

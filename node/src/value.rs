@@ -47,7 +47,7 @@ pub fn is_wrong_type(error: &str) -> bool {
 }
 
 /// The command that reads the whole value of a key.
-pub fn read_command(kind: Type, key: &[u8]) -> Vec<&[u8]> {
+pub(crate) fn read_command(kind: Type, key: &[u8]) -> Vec<&[u8]> {
     match kind {
         Type::String => vec![b"GET", key],
         Type::List => vec![b"LRANGE", key, b"0", b"-1"],
@@ -59,7 +59,7 @@ pub fn read_command(kind: Type, key: &[u8]) -> Vec<&[u8]> {
     }
 }
 
-/// The elements in the answer to [`read_command`], in either version of the protocol. A string is
+/// The elements in the answer to `read_command`, in either version of the protocol. A string is
 /// one element, and a missing key has none. Names and values of a hash alternate, as do members and
 /// scores. For a stream, see [`entries`]. `None`: this is not such an answer.
 pub fn elements(answer: Answer) -> Option<Vec<Vec<u8>>> {
@@ -70,7 +70,7 @@ pub fn elements(answer: Answer) -> Option<Vec<Vec<u8>>> {
 /// An entry of a stream: its id, and its fields and values alternately.
 pub type StreamEntry = (Vec<u8>, Vec<Vec<u8>>);
 
-/// The entries of a stream in the answer to [`read_command`]. `None`: this is not such an answer.
+/// The entries of a stream in the answer to `read_command`. `None`: this is not such an answer.
 pub fn entries(answer: Answer) -> Option<Vec<StreamEntry>> {
     let Answer::Array(entries) = answer else { return None };
     let entry = |entry| {

@@ -17,7 +17,7 @@ impl Writer {
     }
 
     /// Adds the users, functions, scripts, settings and indexes. The first partition has them all.
-    pub fn put_shared(&mut self, store: &Store) -> io::Result<()> {
+    pub(crate) fn put_shared(&mut self, store: &Store) -> io::Result<()> {
         self.put_users(store)?;
         self.put_common(store)
     }

@@ -45,7 +45,8 @@ pub(crate) use errors::{is_damage, with_advice};
 pub use guard::Guard;
 pub use keeping::Keeping;
 pub(crate) use log_folder::LogFolder;
-pub use names::{file_name, parse_name};
+pub(crate) use names::file_name;
+pub use names::parse_name;
 #[doc(hidden)]
 pub use of_redis::RECORD_FILE;
 pub(crate) use of_redis::note_on_files_of_redis;
@@ -55,9 +56,10 @@ pub(crate) use reader::FileReader;
 pub(crate) use retention::Ledger;
 pub use retention::Retention;
 pub use spare::restore_identity;
-pub use stopped::{Owner, Stopped, directories_in};
+pub(crate) use stopped::Stopped;
+pub use stopped::{Owner, directories_in};
 pub(crate) use stopped::{doubtful_in, engine_folder};
-pub use worker::DiskQueue;
+pub(crate) use worker::DiskQueue;
 
 use crate::error::NodeError;
 use crate::settings::Membership;

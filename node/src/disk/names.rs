@@ -3,7 +3,7 @@
 use driftless_core::{FileId, Index, PartitionId};
 
 /// The name of a file within the directory of its engine.
-pub fn file_name(file: FileId) -> String {
+pub(crate) fn file_name(file: FileId) -> String {
     match file {
         FileId::Segment(number) => format!("segment-{number}.log"),
         FileId::Snapshot { partition, index, second } => {

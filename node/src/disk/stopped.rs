@@ -88,7 +88,7 @@ impl Owner {
 
 /// The directory of a stopped node. No node can start on it until this is dropped.
 #[derive(Debug)]
-pub struct Stopped {
+pub(crate) struct Stopped {
     /// Where it is.
     pub path: PathBuf,
     /// Whose it is.
@@ -98,7 +98,7 @@ pub struct Stopped {
 
 impl Stopped {
     /// Refuses a directory that a node uses, or that is none of a node.
-    pub fn open(path: &Path) -> Result<Self, NodeError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, NodeError> {
         let problem = |problem: String| NodeError::Directory { path: path.to_owned(), problem };
         // A copy of a directory may lack this file.
         let lock = match File::open(path.join(LOCK)) {

@@ -40,7 +40,7 @@ const TRIES_IF_FULL: u32 = 40;
 const PAUSE_IF_FULL: Duration = Duration::from_millis(50);
 
 /// The disk of an engine, and the queue of requests to its worker.
-pub struct DiskQueue {
+pub(crate) struct DiskQueue {
     disk: Mutex<Box<dyn Disk>>,
     guard: Option<Guard>,
     log_end: Arc<LogEnd>,
@@ -83,11 +83,6 @@ struct State {
 }
 
 impl DiskQueue {
-    /// An empty queue.
-    pub fn new(disk: Box<dyn Disk>) -> Arc<Self> {
-        Arc::new(Self::in_order(disk, KEEP_BYTES))
-    }
-
     /// The queues for [`driftless_core::config::EngineConfig::syncs_overlap`].
     pub(crate) fn overlapping(
         disk: Box<dyn Disk>,
@@ -145,14 +140,14 @@ impl DiskQueue {
     }
 
     /// [`Disk::room`], as the worker has last seen it.
-    pub fn room(&self) -> u64 {
+    pub(crate) fn room(&self) -> u64 {
         self.snapshots.as_deref().unwrap_or(self).room.load(Ordering::Relaxed)
     }
 
     /// Prepares the disk for requests with data of a level. If the level is new, the calling thread
     /// waits for the disk.
     #[inline]
-    pub fn allow(&self, level: Level) -> io::Result<()> {
+    pub(crate) fn allow(&self, level: Level) -> io::Result<()> {
         if level.0 > self.level.load(Ordering::Relaxed) {
             self.disk()?.raise_level(level)?;
             self.level.store(level.0, Ordering::Relaxed);
@@ -179,7 +174,11 @@ impl DiskQueue {
     /// If the worker is idle, and there are only a few bytes to write and no sync, the calling
     /// thread carries them out. That costs less than waking the worker. Their tokens are then
     /// appended to `done`.
-    pub fn submit(&self, batch: &mut DiskBatch, done: &mut Vec<SyncToken>) -> io::Result<()> {
+    pub(crate) fn submit(
+        &self,
+        batch: &mut DiskBatch,
+        done: &mut Vec<SyncToken>,
+    ) -> io::Result<()> {
         if self.writes_at_once && !batch.ops.is_empty() {
             let writes = batch.steps().filter(|(op, _)| writes_log(op));
             self.carry_out(writes, &mut |token| done.push(token))?;
@@ -241,7 +240,7 @@ impl DiskQueue {
     }
 
     /// Duration of the syncs so far.
-    pub fn syncs(&self) -> Histogram {
+    pub(crate) fn syncs(&self) -> Histogram {
         self.lock().syncs
     }
 
@@ -330,7 +329,7 @@ impl DiskQueue {
     }
 
     /// Ends the worker once all requests are carried out and durable.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         if let Some(snapshots) = &self.snapshots {
             snapshots.stop();
         }
@@ -346,7 +345,7 @@ impl DiskQueue {
 
     /// Runs the worker until it has to stop, and reports finished requests. An error is final:
     /// after a failed sync the state of the disk is unknown, so there is no retry.
-    pub async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
+    pub(crate) async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
         let mut look = pin!(tokio::time::sleep(ROOM_EVERY));
         let mut stored = StoredEnd::default();
         loop {

@@ -19,7 +19,7 @@ use crate::tls::Tls;
 
 /// The parts of a node that its doors use.
 #[derive(Debug)]
-pub struct Context {
+pub(crate) struct Context {
     /// This node.
     pub node: NodeId,
     /// Opens sessions with the engines.

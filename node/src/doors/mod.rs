@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-pub use context::Context;
+pub(crate) use context::Context;
 pub(crate) use lobby::{Cause, Closes, Door, Lobby};
 
 use crate::inbox::{Inbox, Note};
@@ -42,7 +42,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The ports of the doors, bound.
 #[derive(Debug)]
-pub struct Doors {
+pub(crate) struct Doors {
     /// For Redis clients that use TLS or a mixed port. Otherwise the engines accept them.
     pub redis: Option<BoundPort>,
     /// For Redis clients in cluster mode.
@@ -58,7 +58,7 @@ pub struct Doors {
 }
 
 /// Opens the doors. Their tasks run on the calling thread.
-pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io::Result<()> {
+pub(crate) fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io::Result<()> {
     net::spawn(early_writes::release(context.clone()));
     net::spawn(record_history(context.clone()));
     net::spawn(http::watch_drift(context.clone()));

@@ -48,7 +48,7 @@ use crate::events::PartitionChanges;
 use crate::inbox::Token;
 // Release 0.1 had these types here.
 #[doc(hidden)]
-pub use crate::inbox::{Inbox, Note};
+pub(crate) use crate::inbox::{Inbox, Note};
 use crate::link::Links;
 use crate::long_commands::LongCommands;
 use crate::memory::HeapWatch;
@@ -78,7 +78,7 @@ const LAST_ANSWERS: Span = Span::millis(500);
 const TURNS_IN_A_ROW: u32 = 4;
 
 /// The parts of an engine's driver.
-pub struct EngineParts {
+pub(crate) struct EngineParts {
     /// Id of the engine.
     pub id: EngineId,
     /// The engine, recovered.

@@ -13,13 +13,13 @@ use driftless_core::{EngineId, Liveness, NodeId, ReadToken, SecretOutcome, SyncT
 use tokio::io::DuplexStream;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-pub use ready::{ReadyQueue, ReadyWaker, Token};
+pub(crate) use ready::{ReadyQueue, ReadyWaker, Token};
 
 use crate::net::Detached;
 
 /// A note to an engine.
 #[derive(Debug)]
-pub enum Note {
+pub(crate) enum Note {
     /// The disk has finished a sync.
     Synced(SyncToken),
     /// The disk has failed.
@@ -90,7 +90,7 @@ pub enum Note {
 /// Its length is bounded, because each sender has a limit. There is one sync, one connection for
 /// each node, a limit on clients, and the core's limit on hand-offs.
 #[derive(Debug)]
-pub struct Inbox {
+pub(crate) struct Inbox {
     notes: Mutex<Vec<Note>>,
     /// The nodes whose ports have refused a connection.
     refusals: Mutex<BTreeSet<NodeId>>,
@@ -104,7 +104,7 @@ pub struct Inbox {
 
 impl Inbox {
     /// An empty inbox.
-    pub fn new() -> Arc<Self> {
+    pub(crate) fn new() -> Arc<Self> {
         let ready_queue = Arc::new(ReadyQueue::default());
         let waker = ready_queue.waker(Token::Inbox);
         Arc::new(Self {
@@ -118,13 +118,13 @@ impl Inbox {
     }
 
     /// Leaves a note.
-    pub fn push(&self, note: Note) {
+    pub(crate) fn push(&self, note: Note) {
         self.notes.lock().unwrap_or_else(PoisonError::into_inner).push(note);
         self.waker.notify();
     }
 
     /// Moves all notes to the end of `notes`.
-    pub fn take(&self, notes: &mut Vec<Note>) {
+    pub(crate) fn take(&self, notes: &mut Vec<Note>) {
         self.waker.reset();
         notes.append(&mut self.notes.lock().unwrap_or_else(PoisonError::into_inner));
     }
@@ -152,17 +152,17 @@ impl Inbox {
     }
 
     /// Counts a datagram of gossip.
-    pub fn count_datagram(&self) {
+    pub(crate) fn count_datagram(&self) {
         self.datagrams.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Datagrams of gossip so far.
-    pub fn datagrams(&self) -> u64 {
+    pub(crate) fn datagrams(&self) -> u64 {
         self.datagrams.load(Ordering::Relaxed)
     }
 
     /// Wakes the engine, for notes as well as for its sockets.
-    pub fn ready_queue(&self) -> &Arc<ReadyQueue> {
+    pub(crate) fn ready_queue(&self) -> &Arc<ReadyQueue> {
         &self.ready_queue
     }
 }

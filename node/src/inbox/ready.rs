@@ -7,7 +7,7 @@ use std::task::{Poll, Wake, Waker};
 
 /// A source that can become ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Token {
+pub(crate) enum Token {
     /// The listener has a new connection.
     Listener,
     /// The inbox has a note.
@@ -20,7 +20,7 @@ pub enum Token {
 
 /// The sources that became ready since the last poll.
 #[derive(Debug, Default)]
-pub struct ReadyQueue {
+pub(crate) struct ReadyQueue {
     state: Mutex<State>,
 }
 
@@ -32,7 +32,7 @@ struct State {
 
 /// The waker of one source.
 #[derive(Debug)]
-pub struct ReadyWaker {
+pub(crate) struct ReadyWaker {
     token: Token,
     queue: Arc<ReadyQueue>,
     /// Whether the token is in the queue already.
@@ -41,13 +41,13 @@ pub struct ReadyWaker {
 
 impl ReadyQueue {
     /// A waker that puts `token` into this queue.
-    pub fn waker(self: &Arc<Self>, token: Token) -> Arc<ReadyWaker> {
+    pub(crate) fn waker(self: &Arc<Self>, token: Token) -> Arc<ReadyWaker> {
         Arc::new(ReadyWaker { token, queue: self.clone(), queued: AtomicBool::new(false) })
     }
 
     /// Appends all ready sources to `tokens`. If `tokens` is still empty then, `waker` is called
     /// once a source becomes ready.
-    pub fn poll(&self, waker: &Waker, tokens: &mut Vec<Token>) -> Poll<()> {
+    pub(crate) fn poll(&self, waker: &Waker, tokens: &mut Vec<Token>) -> Poll<()> {
         let mut state = self.lock();
         tokens.append(&mut state.ready);
         if !tokens.is_empty() {
@@ -71,7 +71,7 @@ impl ReadyQueue {
 
 impl ReadyWaker {
     /// Marks the source as ready.
-    pub fn notify(&self) {
+    pub(crate) fn notify(&self) {
         if let Some(state) = self.enqueue() {
             wake(state);
         }
@@ -95,7 +95,7 @@ impl ReadyWaker {
 
     /// Allows the next notification. Call this before reading the source, or an event between both
     /// is lost.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         self.queued.store(false, Ordering::Release);
     }
 }

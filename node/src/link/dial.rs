@@ -27,7 +27,7 @@ pub(super) struct Wanted {
 
 impl Links {
     /// Asks for one attempt to connect an engine to the same engine of another node.
-    pub fn want(&self, node: NodeId, engine: EngineId) {
+    pub(crate) fn want(&self, node: NodeId, engine: EngineId) {
         if lock(&self.wanted.ends).insert((node, engine)) {
             self.wanted.changed.notify_one();
         }

@@ -23,7 +23,7 @@ impl Links {
     ///
     /// Returns the addresses that did not answer, and the node addresses of the others. `peers` may
     /// name any of their doors.
-    pub async fn discover(
+    pub(crate) async fn discover(
         self: &Arc<Self>,
         peers: &[SocketAddr],
     ) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
@@ -69,7 +69,7 @@ impl Links {
 
     /// Repeats the discovery until all silent peers have answered. Sends their node addresses to
     /// `tell`.
-    pub fn keep_probing(
+    pub(crate) fn keep_probing(
         self: &Arc<Self>,
         mut silent: Vec<SocketAddr>,
         tell: mpsc::Sender<SocketAddr>,
@@ -89,7 +89,7 @@ impl Links {
     }
 
     /// Contacts another process that uses this node's number, so that one of both ends.
-    pub fn probe_duplicate(self: &Arc<Self>, address: SocketAddr) {
+    pub(crate) fn probe_duplicate(self: &Arc<Self>, address: SocketAddr) {
         let links = self.clone();
         net::spawn(async move {
             for _ in 0..DUPLICATE_TRIES {
@@ -103,7 +103,7 @@ impl Links {
 
     /// The node address of a member of this cluster, if one answers at any of its doors. The
     /// question has no effect on either node.
-    pub async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
+    pub(crate) async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
         let theirs = self.ask(address).await?;
         // Gossip would admit any process that listens at this address.
         let is_admitted = self.shares_identity(&theirs) || !self.screen().may_be_closed();

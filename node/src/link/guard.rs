@@ -257,7 +257,7 @@ impl Guard {
     }
 
     /// The bytes to send for a datagram of gossip.
-    pub fn sign_datagram(&self, to: SocketAddr, datagram: &[u8]) -> Vec<u8> {
+    pub(crate) fn sign_datagram(&self, to: SocketAddr, datagram: &[u8]) -> Vec<u8> {
         self.sign_with(self.signer(to).or(self.demands().then_some(OWN)), datagram)
     }
 
@@ -279,7 +279,7 @@ impl Guard {
     }
 
     /// The datagram of gossip in received bytes. `None` if it lacks a signature that it needs.
-    pub fn check_datagram<'b>(&self, from: SocketAddr, bytes: &'b [u8]) -> Option<&'b [u8]> {
+    pub(crate) fn check_datagram<'b>(&self, from: SocketAddr, bytes: &'b [u8]) -> Option<&'b [u8]> {
         let signed =
             bytes.split_last_chunk::<SIGNATURE_BYTES>().and_then(|(datagram, signature)| {
                 let mut keys = self.accepted();
@@ -310,7 +310,7 @@ impl Guard {
     }
 
     /// The signature that lets its bearer read one path of one node without a login.
-    pub fn sign_report(&self, node: NodeId, path: &str) -> Vec<u8> {
+    pub(crate) fn sign_report(&self, node: NodeId, path: &str) -> Vec<u8> {
         let address = lock(&self.addresses).get(&node).copied();
         let known = address.and_then(|address| self.signer(address));
         let proof = if self.hides() { Proof::Directory } else { known.unwrap_or(OWN) };
@@ -319,7 +319,7 @@ impl Guard {
     }
 
     /// Whether a member has made this signature by [`Guard::sign_report`].
-    pub fn allows_report(&self, node: NodeId, path: &str, signature: &[u8]) -> bool {
+    pub(crate) fn allows_report(&self, node: NodeId, path: &str, signature: &[u8]) -> bool {
         let fits = |key: &Key| key.has_signed(Purpose::Report, &report(node, path), signature);
         if self.secrets.is_none() || self.hides() {
             return fits(&self.directory_key);

@@ -98,7 +98,9 @@ impl Newcomer {
 
     /// The same, and the ring of the cluster if the node joins one. No founding can be ordered
     /// meanwhile: that takes the open ports of [`crate::node::settle`].
-    pub async fn settle_with_ring(&self) -> Result<(Settings, Option<RingSummary>), NodeError> {
+    pub(crate) async fn settle_with_ring(
+        &self,
+    ) -> Result<(Settings, Option<RingSummary>), NodeError> {
         let mut warn_after = FIRST_WARNING;
         let mut greetings = Greetings::new();
         loop {

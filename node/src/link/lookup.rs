@@ -23,7 +23,7 @@ const LOOKUP_EVERY: Duration = Duration::from_secs(5);
 
 /// Resolves the address of a peer. A name may be unknown while all machines start, so this tries
 /// repeatedly.
-pub async fn resolve(peer: &str) -> Option<SocketAddr> {
+async fn resolve(peer: &str) -> Option<SocketAddr> {
     if let Ok(address) = peer.parse() {
         return Some(address);
     }
@@ -57,7 +57,11 @@ impl Links {
     /// Resolves all names regularly, and contacts the nodes at new addresses. Sends their node
     /// addresses to `tell`. Peers that are given by address need no lookup.
     #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
-    pub fn keep_looking_up(self: &Arc<Self>, peers: &[String], tell: mpsc::Sender<SocketAddr>) {
+    pub(crate) fn keep_looking_up(
+        self: &Arc<Self>,
+        peers: &[String],
+        tell: mpsc::Sender<SocketAddr>,
+    ) {
         // A name whose lookups hang holds up no other.
         for name in peers.iter().filter(|peer| peer.parse::<SocketAddr>().is_err()) {
             net::spawn(self.clone().follow_name(name.clone(), tell.clone()));

@@ -49,7 +49,6 @@ pub(crate) use fingerprints::Fingerprints;
 pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::{Newcomer, Reason};
-pub use lookup::resolve;
 pub(crate) use lookup::resolve_once;
 pub(crate) use membership::begin as first_membership;
 pub use order::found;
@@ -64,7 +63,7 @@ use crate::status::NodeStatus;
 use crate::tls::{Incoming, Port, Tls};
 
 /// The addresses of all other nodes, as gossip knows them.
-pub type Addresses = Arc<BTreeMap<NodeId, SocketAddr>>;
+pub(crate) type Addresses = Arc<BTreeMap<NodeId, SocketAddr>>;
 
 /// Pause after the system has refused to accept a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -77,7 +76,7 @@ const MOST_WAITING: usize = 64;
 
 /// The shared state of all connections to other nodes.
 #[derive(Debug)]
-pub struct Links {
+pub(crate) struct Links {
     node: NodeId,
     /// The number of this node's data directory.
     instance: u64,
@@ -113,7 +112,7 @@ pub struct Links {
 
 impl Links {
     /// Creates connections for these engines. `fatal` takes an error that ends the node.
-    pub fn new(
+    pub(crate) fn new(
         settings: &Settings,
         found: Found,
         engines: Vec<Arc<Inbox>>,
@@ -156,7 +155,7 @@ impl Links {
     }
 
     /// Signs and checks what members send outside of their connections.
-    pub fn guard(&self) -> &Guard {
+    pub(crate) fn guard(&self) -> &Guard {
         &self.guard
     }
 
@@ -167,7 +166,7 @@ impl Links {
 
     /// Starts connecting to other nodes, and accepting connections for the engines. To be called
     /// once the engines have recovered.
-    pub fn serve(self: &Arc<Self>) {
+    pub(crate) fn serve(self: &Arc<Self>) {
         self.serving.store(true, Ordering::Release);
         self.vet(Vetting::serve);
         net::spawn(self.clone().remember_members());
@@ -175,7 +174,7 @@ impl Links {
     }
 
     /// Answers other nodes, and accepts connections of those with higher numbers.
-    pub async fn accept(self: Arc<Self>, mut listener: Listener) {
+    pub(crate) async fn accept(self: Arc<Self>, mut listener: Listener) {
         net::spawn(self.clone().ask_for_vetting());
         net::spawn(self.clone().call_back());
         loop {
@@ -197,7 +196,7 @@ impl Links {
 
     /// Returns the HTTP connections that arrive at the port for nodes. Without this call, that port
     /// refuses HTTP.
-    pub fn http_connections(&self) -> mpsc::Receiver<Detached> {
+    pub(crate) fn http_connections(&self) -> mpsc::Receiver<Detached> {
         let (http, passed) = mpsc::channel(MOST_WAITING);
         assert!(self.http.set(http).is_ok(), "one door takes them");
         passed
@@ -226,7 +225,7 @@ impl Links {
 
     /// Answers the handshake of a node, at whatever port it has connected. So a node learns the
     /// right port from any door.
-    pub async fn accept_node(&self, stream: Stream) {
+    pub(crate) async fn accept_node(&self, stream: Stream) {
         self.greet(stream, true).await;
     }
 

@@ -49,7 +49,7 @@ impl Switch {
 impl Links {
     /// Returns once this node should demand proofs. Never returns if it does so already, or has no
     /// secret.
-    pub async fn await_switch(&self) {
+    pub(crate) async fn await_switch(&self) {
         if self.guard.demands() || !self.guard.has_secret() {
             return std::future::pending().await;
         }
@@ -77,7 +77,7 @@ impl Links {
     }
 
     /// From now on, refuses nodes without a proof, and closes the connections that had none.
-    pub fn demand_proofs(&self) {
+    pub(crate) fn demand_proofs(&self) {
         let mut unproven = lock(&self.switch.unproven);
         self.guard.demand();
         for (node, engine) in std::mem::take(&mut *unproven) {

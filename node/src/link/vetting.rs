@@ -164,7 +164,7 @@ impl Links {
 
     /// Fails if every peer has the ring of another cluster, and no member has answered. Then the
     /// directory or the peers are a mistake. Call it once the ring here is read.
-    pub fn check_rings(&self) -> Result<(), NodeError> {
+    pub(crate) fn check_rings(&self) -> Result<(), NodeError> {
         self.vet(|it| it.check_rings()).map_err(|refusal| self.error_of(refusal))
     }
 

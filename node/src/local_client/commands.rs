@@ -22,7 +22,7 @@ const PAGE_BYTES: usize = 2 << 20;
 
 /// The expiry of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expiry {
+pub(crate) enum Expiry {
     /// The key does not expire.
     Never,
     /// The key expires after this time.
@@ -69,7 +69,7 @@ impl From<io::Error> for CommandError {
 
 impl CommandError {
     /// The name of the HTTP header and of the gRPC trailer that carry [`CommandError::outcome`].
-    pub const OUTCOME: &str = "driftless-outcome";
+    pub(crate) const OUTCOME: &str = "driftless-outcome";
 
     /// What has happened to the command: `not-done`, `partial` or `unknown`. Proxies and libraries
     /// make up status codes of their own, but never this word.
@@ -82,7 +82,7 @@ impl CommandError {
     }
 
     /// A door cannot pass on the answer to a command, because it has `what`.
-    pub fn too_large<A: AsRef<[u8]>>(command: &[A], what: &str) -> Self {
+    pub(crate) fn too_large<A: AsRef<[u8]>>(command: &[A], what: &str) -> Self {
         let spec = command.first().and_then(|name| lookup(name.as_ref()));
         Self::of(if spec.is_some_and(|spec| spec.has(WRITE) || spec.runs_script()) {
             format!("UNKNOWN The write has run, but its answer has {what}")
@@ -144,13 +144,13 @@ pub(super) type Outcome<T> = Result<T, CommandError>;
 
 impl Session {
     /// Authenticates the client. A password that is not required does no harm.
-    pub async fn authenticate(&mut self, login: &Login) -> Outcome<()> {
+    pub(crate) async fn authenticate(&mut self, login: &Login) -> Outcome<()> {
         self.run(&["AUTH", &login.user, &login.password]).await.map(|_| ())
     }
 
     /// Checks that the client is authenticated, if the node requires that. Its permissions do not
     /// matter.
-    pub async fn check_login(&mut self) -> Outcome<()> {
+    pub(crate) async fn check_login(&mut self) -> Outcome<()> {
         match self.run_uncounted(&["ECHO", ""]).await {
             Ok(_) | Err(CommandError::Forbidden(_)) => Ok(()),
             Err(refusal) => Err(refusal),
@@ -159,7 +159,7 @@ impl Session {
 
     /// Like [`Session::check_login`], but asks the engine only until it has said yes. A door reads
     /// no long request before that.
-    pub async fn admit(&mut self) -> Outcome<()> {
+    pub(crate) async fn admit(&mut self) -> Outcome<()> {
         if !self.admitted {
             self.check_login().await?;
             self.admitted = true;
@@ -168,7 +168,7 @@ impl Session {
     }
 
     /// Runs any command. An error answer becomes an `Err`.
-    pub async fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+    pub(crate) async fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
         self.run_as(Counting::Counted, command).await
     }
 
@@ -219,7 +219,7 @@ impl Session {
     }
 
     /// Changes the ring by the words after RING. Returns its new epoch.
-    pub async fn change_ring(&mut self, words: &[&str]) -> Outcome<u64> {
+    pub(crate) async fn change_ring(&mut self, words: &[&str]) -> Outcome<u64> {
         match self.run(&[&["RING"], words].concat()).await? {
             Answer::Integer(epoch) => Ok(epoch.cast_unsigned()),
             other => Err(unexpected(&other)),
@@ -227,7 +227,7 @@ impl Session {
     }
 
     /// Runs a command on keys. The answer has the types of RESP3.
-    pub async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+    pub(crate) async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
         self.check_size(Counting::Counted, command)?;
         self.put_as(Counting::Uncounted, &["HELLO", "3"]);
         self.put(command);
@@ -240,7 +240,10 @@ impl Session {
     }
 
     /// Reads the value of a key and its expiry.
-    pub async fn get_with_expiry(&mut self, key: &[u8]) -> Outcome<Option<(Vec<u8>, Expiry)>> {
+    pub(crate) async fn get_with_expiry(
+        &mut self,
+        key: &[u8],
+    ) -> Outcome<Option<(Vec<u8>, Expiry)>> {
         self.get_as(Counting::Counted, key).await
     }
 
@@ -266,7 +269,7 @@ impl Session {
     }
 
     /// Sets the value of a key and its expiry.
-    pub async fn set(&mut self, key: &[u8], value: &[u8], expiry: Expiry) -> Outcome<()> {
+    pub(crate) async fn set(&mut self, key: &[u8], value: &[u8], expiry: Expiry) -> Outcome<()> {
         match expiry {
             Expiry::Never => self.run(&[b"SET", key, value]).await?,
             Expiry::After(span) => {
@@ -278,18 +281,18 @@ impl Session {
     }
 
     /// Deletes a key. Returns whether it existed.
-    pub async fn delete(&mut self, key: &[u8]) -> Outcome<bool> {
+    pub(crate) async fn delete(&mut self, key: &[u8]) -> Outcome<bool> {
         self.run(&[b"DEL", key]).await.and_then(|answer| flag(&answer))
     }
 
     /// Sets the expiry of a key. Returns whether the key exists.
-    pub async fn expire(&mut self, key: &[u8], span: Duration) -> Outcome<bool> {
+    pub(crate) async fn expire(&mut self, key: &[u8], span: Duration) -> Outcome<bool> {
         let span = span.as_millis().to_string();
         self.run(&[b"PEXPIRE", key, span.as_bytes()]).await.and_then(|answer| flag(&answer))
     }
 
     /// Removes the expiry of a key. Returns whether the key exists.
-    pub async fn persist(&mut self, key: &[u8]) -> Outcome<bool> {
+    pub(crate) async fn persist(&mut self, key: &[u8]) -> Outcome<bool> {
         // PERSIST does nothing for a missing key or one without expiry. EXISTS tells them apart.
         let done = self.run(&[b"PERSIST", key]).await.and_then(|answer| flag(&answer))?;
         if done {
@@ -299,17 +302,8 @@ impl Session {
     }
 
     /// Reads about `count` keys from a cursor on, or the last page.
-    pub async fn scan_page(
-        &mut self,
-        cursor: u64,
-        pattern: &[u8],
-        count: u64,
-    ) -> Outcome<(u64, Vec<Vec<u8>>)> {
-        self.scan_page_as(Counting::Counted, cursor, pattern, count).await
-    }
-
-    /// Like [`Session::scan_page`]. Only the first step of a page can count.
-    pub(crate) async fn scan_page_as(
+    /// Only the first step of a page can count.
+    pub(crate) async fn scan_page(
         &mut self,
         counting: Counting,
         cursor: u64,
@@ -319,7 +313,7 @@ impl Session {
         self.scan_steps(counting, cursor, pattern, count, u64::MAX).await
     }
 
-    /// Like [`Session::scan_page_as`], but ends after `most_steps`, even with an empty page.
+    /// Like [`Session::scan_page`], but ends after `most_steps`, even with an empty page.
     pub(crate) async fn scan_steps(
         &mut self,
         mut counting: Counting,
@@ -332,7 +326,7 @@ impl Session {
         let mut found = Vec::new();
         let mut bytes = 0;
         for _ in 0..most_steps {
-            let (next, more) = self.scan_as(counting, cursor, pattern, count).await?;
+            let (next, more) = self.scan(counting, cursor, pattern, count).await?;
             bytes += more.iter().map(Vec::len).sum::<usize>();
             found.extend(more);
             cursor = next;
@@ -346,16 +340,7 @@ impl Session {
 
     /// Reads some keys from a cursor on, and returns the next cursor. 0 is the first cursor, and
     /// means the end in a result. `pattern` is a glob.
-    pub async fn scan(
-        &mut self,
-        cursor: u64,
-        pattern: &[u8],
-        count: u64,
-    ) -> Outcome<(u64, Vec<Vec<u8>>)> {
-        self.scan_as(Counting::Counted, cursor, pattern, count).await
-    }
-
-    pub(crate) async fn scan_as(
+    pub(crate) async fn scan(
         &mut self,
         counting: Counting,
         cursor: u64,
@@ -419,7 +404,7 @@ pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
 }
 
 /// A glob for all keys with this prefix.
-pub fn starts_with(prefix: &[u8]) -> Vec<u8> {
+pub(crate) fn starts_with(prefix: &[u8]) -> Vec<u8> {
     let mut pattern = Vec::new();
     for byte in prefix {
         if b"*?[]\\^".contains(byte) {

@@ -23,9 +23,10 @@ use tokio::io::{AsyncRead as _, AsyncReadExt as _, AsyncWriteExt as _, DuplexStr
 use tokio::sync::oneshot;
 
 pub(crate) use commands::unexpected;
-pub use commands::{CommandError, Expiry, Login, check_fits, starts_with};
+pub use commands::{CommandError, Login, check_fits};
+pub(crate) use commands::{Expiry, starts_with};
 pub(crate) use key_range::KeyRange;
-pub use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
+pub(crate) use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
 use crate::answer::{Answer, put_command};
 use crate::bounds::Bounds;
@@ -37,7 +38,7 @@ const PIPE_BYTES: usize = 16 << 10;
 
 /// Opens sessions with the engines, in turn.
 #[derive(Debug)]
-pub struct LocalClients {
+pub(crate) struct LocalClients {
     engines: Vec<Arc<Inbox>>,
     next: AtomicUsize,
     bounds: Bounds,
@@ -48,7 +49,7 @@ pub struct LocalClients {
 /// If a call is cancelled or its answer is missing, the next answer belongs to an older command.
 /// The session is then unusable.
 #[derive(Debug)]
-pub struct Session {
+pub(crate) struct Session {
     pipe: DuplexStream,
     commands: Vec<u8>,
     arrived: Vec<u8>,
@@ -66,18 +67,18 @@ pub struct Session {
 
 impl LocalClients {
     /// Creates sessions with these engines.
-    pub fn new(engines: Vec<Arc<Inbox>>) -> Self {
+    pub(crate) fn new(engines: Vec<Arc<Inbox>>) -> Self {
         Self { engines, next: AtomicUsize::new(0), bounds: Bounds::default() }
     }
 
     /// Lets sessions refuse requests and answers beyond these bounds.
     #[must_use]
-    pub fn within(self, bounds: Bounds) -> Self {
+    pub(crate) fn within(self, bounds: Bounds) -> Self {
         Self { bounds, ..self }
     }
 
     /// Opens a session for a client that is connected from `peer` to `local`.
-    pub fn open(&self, peer: String, local: String) -> Session {
+    pub(crate) fn open(&self, peer: String, local: String) -> Session {
         self.connect(|pipe| Note::LocalClient { pipe, addresses: (peer, local) })
     }
 
@@ -106,7 +107,7 @@ impl LocalClients {
     }
 
     /// Updates the status of all engines.
-    pub async fn refresh_status(&self) {
+    pub(crate) async fn refresh_status(&self) {
         let ask = |engine: &Arc<Inbox>| {
             let (tell, shown) = oneshot::channel();
             engine.push(Note::RefreshStatus(tell));
@@ -142,14 +143,14 @@ impl Session {
     }
 
     /// Runs a command. After an error its outcome is unknown.
-    pub async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
+    pub(crate) async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
         self.put(command);
         self.send().await?;
         self.answer().await
     }
 
     /// Sets the acknowledgement level of later writes; `None`: that of the keyspace.
-    pub async fn set_ack(&mut self, level: Option<&[u8]>) -> Result<(), CommandError> {
+    pub(crate) async fn set_ack(&mut self, level: Option<&[u8]>) -> Result<(), CommandError> {
         if self.ack.as_deref() != level {
             self.run_uncounted(&[b"CLIENT", &b"ACK"[..], level.unwrap_or(b"default")]).await?;
             self.ack = level.map(<[u8]>::to_vec);
@@ -158,7 +159,7 @@ impl Session {
     }
 
     /// Adds a command to the next batch.
-    pub fn put<A: AsRef<[u8]>>(&mut self, command: &[A]) {
+    pub(crate) fn put<A: AsRef<[u8]>>(&mut self, command: &[A]) {
         put_command(&mut self.commands, command);
         self.pending += 1;
     }
@@ -171,7 +172,7 @@ impl Session {
     }
 
     /// Sends the batch. The caller must read its answers before it sends many more commands.
-    pub async fn send(&mut self) -> io::Result<()> {
+    pub(crate) async fn send(&mut self) -> io::Result<()> {
         self.pipe.write_all(&self.commands).await?;
         self.commands.clear();
         if self.commands.capacity() > MODEST_BYTES {
@@ -181,7 +182,7 @@ impl Session {
     }
 
     /// Reads the next answer.
-    pub async fn answer(&mut self) -> io::Result<Answer> {
+    pub(crate) async fn answer(&mut self) -> io::Result<Answer> {
         let answer = self.answer_within(usize::MAX).await?;
         Ok(answer.expect("no answer has more values"))
     }
@@ -229,17 +230,17 @@ impl Session {
     }
 
     /// The largest request and the largest result.
-    pub fn bounds(&self) -> Bounds {
+    pub(crate) fn bounds(&self) -> Bounds {
         self.bounds
     }
 
     /// Whether all answers have arrived, so that the next one belongs to the next command.
-    pub fn is_in_step(&self) -> bool {
+    pub(crate) fn is_in_step(&self) -> bool {
         self.pending == 0
     }
 
     /// Whether the engine still has this session open. All answers must have arrived.
-    pub fn is_open(&mut self) -> bool {
+    pub(crate) fn is_open(&mut self) -> bool {
         let mut byte = [0];
         let mut buffer = ReadBuf::new(&mut byte);
         let mut context = Context::from_waker(Waker::noop());

@@ -26,7 +26,7 @@ const BATCH: usize = 64;
 
 /// The keys of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WatchedKeys {
+pub(crate) enum WatchedKeys {
     /// One key.
     Key(Vec<u8>),
     /// All keys with this prefix.
@@ -35,7 +35,7 @@ pub enum WatchedKeys {
 
 /// The kind of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChangeKind {
+pub(crate) enum ChangeKind {
     /// The key has a new value; `None` if the value was too large for the history.
     Set(Option<Vec<u8>>),
     /// The key has a new or changed collection of this type.
@@ -52,7 +52,7 @@ pub enum ChangeKind {
 
 /// One change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyChange {
+pub(crate) struct KeyChange {
     /// Its position in the history of the partition.
     pub place: u64,
     /// Its kind.
@@ -67,7 +67,7 @@ pub struct KeyChange {
 
 /// New changes, and the progress of a watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Update {
+pub(crate) struct Update {
     /// The changes. Those of one partition are in order.
     pub changes: Vec<KeyChange>,
     /// The partitions with progress, and the new position in each.
@@ -76,7 +76,7 @@ pub struct Update {
 
 /// A watch of some keys.
 #[derive(Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     status: Arc<NodeStatus>,
     changes: watch::Receiver<()>,
     pattern: Vec<u8>,
@@ -109,7 +109,7 @@ struct WatchedPartition {
 
 impl Watch {
     /// Watches from the positions in `after`. All other partitions start at their current position.
-    pub fn new(
+    pub(crate) fn new(
         status: &Arc<NodeStatus>,
         watched: &WatchedKeys,
         after: &[(PartitionId, u64)],
@@ -158,7 +158,7 @@ impl Watch {
     }
 
     /// Waits until a partition may have new changes.
-    pub async fn wait(&mut self) {
+    pub(crate) async fn wait(&mut self) {
         let Self { status, changes, partitions, epoch, next_poll, .. } = self;
         changes.mark_unchanged();
         loop {
@@ -197,7 +197,7 @@ impl Watch {
 
     /// Requests new changes. Returns `None` if there is neither a change of these keys nor
     /// progress.
-    pub async fn fetch(&mut self, session: &mut Session) -> Outcome<Option<Update>> {
+    pub(crate) async fn fetch(&mut self, session: &mut Session) -> Outcome<Option<Update>> {
         let Self { status, pattern, partitions, update, counting, .. } = self;
         let mut ready: Vec<_> =
             partitions.iter_mut().filter(|one| one.may_have_changes(status)).collect();

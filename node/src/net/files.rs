@@ -30,13 +30,13 @@ static REFUSED: AtomicU64 = AtomicU64::new(0);
 
 /// Reserves files for this number of engines. Returns the most files that may be open when a client
 /// is accepted, if there is a limit.
-pub fn reserve_files(engines: u8) -> Option<u64> {
+pub(crate) fn reserve_files(engines: u8) -> Option<u64> {
     ENGINES.store(engines.into(), Ordering::Relaxed);
     getrlimit(Resource::Nofile).current.map(|limit| bound(Claimant::Client, engines.into(), limit))
 }
 
 /// Whether a new connection may stay open.
-pub fn may_keep(claimant: Claimant, file: &impl AsFd) -> bool {
+pub(crate) fn may_keep(claimant: Claimant, file: &impl AsFd) -> bool {
     if has_file(claimant, file) {
         return true;
     }
@@ -59,12 +59,12 @@ pub(crate) fn lacks_files(claimant: Claimant) -> bool {
 }
 
 /// Whether this process may make a connection now.
-pub fn may_connect(claimant: Claimant) -> bool {
+pub(crate) fn may_connect(claimant: Claimant) -> bool {
     stderr().as_fd().try_clone_to_owned().is_ok_and(|next| may_keep(claimant, &next))
 }
 
 /// The number of connections that were refused for lack of files.
-pub fn refused_connections() -> u64 {
+pub(crate) fn refused_connections() -> u64 {
     REFUSED.load(Ordering::Relaxed)
 }
 

@@ -19,49 +19,50 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-pub use tokio::net::TcpStream;
+pub(crate) use tokio::net::TcpStream;
 
 #[cfg(not(madsim))]
 pub(crate) use files::{has_file, lacks_files};
 #[cfg(not(madsim))]
-pub use files::{may_connect, may_keep, refused_connections, reserve_files};
+pub(crate) use files::{may_connect, may_keep, refused_connections, reserve_files};
 #[cfg(not(madsim))]
 pub use late::{bind_door, dial};
 #[cfg(not(madsim))]
-pub use real::{
-    BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
-    stop_signal,
-};
+pub use real::{BoundPort, Hangups, Listener, bind_ports, run_on_thread, stop_signal};
+#[cfg(not(madsim))]
+pub(crate) use real::{Datagrams, first_bytes, set_up_client};
 #[cfg(not(madsim))]
 use real::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(not(madsim))]
 pub(crate) use real::{buffered, limit_received, run_on_small_thread, unix_path, watch_disconnect};
 #[cfg(madsim)]
-pub use sim::{
-    BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
-    stop_signal,
-};
+pub use sim::{BoundPort, Hangups, Listener, bind_ports, run_on_thread, stop_signal};
+#[cfg(madsim)]
+pub(crate) use sim::{Datagrams, first_bytes, set_up_client};
 #[cfg(madsim)]
 use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
-pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reserve_files};
+pub use sim::{bind_door, dial};
 #[cfg(madsim)]
 pub(crate) use sim::{
     buffered, has_file, lacks_files, limit_received, run_on_thread as run_on_small_thread,
     unix_path, watch_disconnect,
 };
+#[cfg(madsim)]
+pub(crate) use sim::{may_connect, may_keep, refused_connections, reserve_files};
 
 pub(crate) use crate::system::Buffered;
 pub(crate) use linger::linger;
 pub(crate) use prelude::Prelude;
-pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
+pub(crate) use stream::{Detached, accept, attach, connect, detach, read_hello};
+pub use stream::{Stream, TlsStream};
 
 /// The first bytes of every connection between nodes.
-pub const MAGIC: [u8; 4] = *b"DRFT";
+pub(crate) const MAGIC: [u8; 4] = *b"DRFT";
 
 /// The use of a connection. If open files are scarce, clients are refused first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claimant {
+pub(crate) enum Claimant {
     /// A client of any protocol but HTTP.
     Client,
     /// A client of HTTP, which may ask for health or metrics.
@@ -71,7 +72,7 @@ pub enum Claimant {
 }
 
 /// Reads into `bytes`. If this is pending, the waker of `context` is called once there are bytes.
-pub fn poll_read<S: AsyncRead + Unpin>(
+pub(crate) fn poll_read<S: AsyncRead + Unpin>(
     stream: &mut S,
     context: &mut Context<'_>,
     bytes: &mut [u8],
@@ -86,7 +87,7 @@ pub fn poll_read<S: AsyncRead + Unpin>(
 
 /// Writes as much as the stream takes. If this is pending, the waker of `context` is called once it
 /// takes more.
-pub fn poll_write<S: AsyncWrite + Unpin>(
+pub(crate) fn poll_write<S: AsyncWrite + Unpin>(
     stream: &mut S,
     context: &mut Context<'_>,
     bytes: &[u8],
@@ -102,7 +103,7 @@ pub fn poll_write<S: AsyncWrite + Unpin>(
 }
 
 /// Runs a future as a task of its own.
-pub fn spawn<T: Send + 'static>(
+pub(crate) fn spawn<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> tokio::task::JoinHandle<T> {
     tokio::spawn(future)

@@ -63,7 +63,7 @@ pub(super) struct DetachedSocket(StdStream);
 
 /// A UDP socket.
 #[derive(Debug)]
-pub struct Datagrams(Option<UdpSocket>);
+pub(crate) struct Datagrams(Option<UdpSocket>);
 
 /// Binds an address `count` times, for as many threads. The system distributes connections over
 /// them. If it cannot, the threads share one socket, and the first to be ready gets a connection.
@@ -138,7 +138,7 @@ impl BoundPort {
 
 impl Listener {
     /// The next connection. If this is pending, the waker is called once there is one.
-    pub fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
+    pub(crate) fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
         loop {
             match &mut self.0 {
                 Port::Now(listener) => match ready!(listener.poll_accept(context)) {
@@ -155,7 +155,7 @@ impl Listener {
 /// Prepares the connection of a client. After `keepalive` without a packet, the system probes the
 /// client's machine. As in Redis, it closes the connection if the same time passes without an
 /// answer.
-pub fn set_up_client(stream: &TcpStream, keepalive: Option<Duration>) -> io::Result<()> {
+pub(crate) fn set_up_client(stream: &TcpStream, keepalive: Option<Duration>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     system::limit_unsent(stream.as_fd(), UNSENT_BYTES);
     let Some(time) = keepalive.map(|time| time.min(LONGEST_KEEPALIVE)) else { return Ok(()) };
@@ -186,7 +186,7 @@ pub(crate) fn watch_disconnect(queue: &DisconnectQueue, stream: &TcpStream, key:
 
 /// Reads the first four bytes of a connection without consuming them. Returns early, padded with
 /// zeros, if the bytes so far begin none of `known`.
-pub async fn first_bytes(stream: &TcpStream, known: &[[u8; 4]]) -> io::Result<[u8; 4]> {
+pub(crate) async fn first_bytes(stream: &TcpStream, known: &[[u8; 4]]) -> io::Result<[u8; 4]> {
     loop {
         let mut bytes = [0; 4];
         let count = stream.peek(&mut bytes).await?;
@@ -211,7 +211,7 @@ pub(super) fn attach_socket(stream: DetachedSocket) -> io::Result<TcpStream> {
 
 impl Datagrams {
     /// Binds a UDP port.
-    pub async fn bind(address: SocketAddr) -> io::Result<Self> {
+    pub(crate) async fn bind(address: SocketAddr) -> io::Result<Self> {
         UdpSocket::bind(address).await.map(Some).map(Self)
     }
 
@@ -222,14 +222,14 @@ impl Datagrams {
 
     /// Sends a datagram if the system takes it now. The protocol repeats lost ones.
     #[expect(clippy::unused_async, reason = "sending takes time in a simulated network")]
-    pub async fn send(&self, to: SocketAddr, bytes: &[u8]) {
+    pub(crate) async fn send(&self, to: SocketAddr, bytes: &[u8]) {
         if let Some(socket) = &self.0 {
             let _ = socket.try_send_to(bytes, to);
         }
     }
 
     /// Receives a datagram.
-    pub async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+    pub(crate) async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let Some(socket) = &self.0 else { return std::future::pending().await };
         socket.recv_from(bytes).await.map(|(length, from)| (length, super::stream::canonical(from)))
     }

@@ -39,7 +39,7 @@ pub(super) struct DetachedSocket(TcpStream);
 
 /// A UDP socket.
 #[derive(Debug)]
-pub struct Datagrams(UdpSocket);
+pub(crate) struct Datagrams(UdpSocket);
 
 /// Binds an address once. Simulated ports cannot be shared, so the first engine accepts all
 /// connections.
@@ -90,7 +90,7 @@ fn accept(listener: Arc<TcpListener>) -> Accepting {
 
 impl Listener {
     /// The next connection. If this is pending, the waker is called once there is one.
-    pub fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
+    pub(crate) fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
         let accepted = self.accepting.as_mut().poll(context);
         if accepted.is_ready() {
             self.accepting = accept(self.listener.clone());
@@ -100,7 +100,7 @@ impl Listener {
 }
 
 /// A simulated connection needs no probes: it is reset when its other end vanishes.
-pub fn set_up_client(stream: &TcpStream, _keepalive: Option<Duration>) -> io::Result<()> {
+pub(crate) fn set_up_client(stream: &TcpStream, _keepalive: Option<Duration>) -> io::Result<()> {
     stream.set_nodelay(true)
 }
 
@@ -119,17 +119,17 @@ pub(crate) fn limit_received(_stream: &TcpStream, _bytes: usize) {}
 pub(crate) fn watch_disconnect(_queue: &DisconnectQueue, _stream: &TcpStream, _key: u64) {}
 
 /// A simulated connection cannot show bytes without consuming them.
-pub fn first_bytes(_stream: &TcpStream, _known: &[[u8; 4]]) -> Ready<io::Result<[u8; 4]>> {
+pub(crate) fn first_bytes(_stream: &TcpStream, _known: &[[u8; 4]]) -> Ready<io::Result<[u8; 4]>> {
     ready(Ok([0; 4]))
 }
 
 /// A simulation has no limit of open files.
-pub fn reserve_files(_engines: u8) -> Option<u64> {
+pub(crate) fn reserve_files(_engines: u8) -> Option<u64> {
     None
 }
 
 /// Any connection may stay open.
-pub fn may_keep(_claimant: Claimant, _stream: &TcpStream) -> bool {
+pub(crate) fn may_keep(_claimant: Claimant, _stream: &TcpStream) -> bool {
     true
 }
 
@@ -144,12 +144,12 @@ pub(crate) fn lacks_files(_claimant: Claimant) -> bool {
 }
 
 /// Any connection may be made.
-pub fn may_connect(_claimant: Claimant) -> bool {
+pub(crate) fn may_connect(_claimant: Claimant) -> bool {
     true
 }
 
 /// No connection is ever refused for lack of files.
-pub fn refused_connections() -> u64 {
+pub(crate) fn refused_connections() -> u64 {
     0
 }
 
@@ -165,17 +165,17 @@ pub(super) fn attach_socket(stream: DetachedSocket) -> io::Result<TcpStream> {
 
 impl Datagrams {
     /// Binds a UDP port.
-    pub async fn bind(address: SocketAddr) -> io::Result<Self> {
+    pub(crate) async fn bind(address: SocketAddr) -> io::Result<Self> {
         UdpSocket::bind(address).await.map(Self)
     }
 
     /// Sends a datagram. A failure counts as a lost datagram.
-    pub async fn send(&self, to: SocketAddr, bytes: &[u8]) {
+    pub(crate) async fn send(&self, to: SocketAddr, bytes: &[u8]) {
         let _ = self.0.send_to(to, bytes).await;
     }
 
     /// Receives a datagram.
-    pub async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+    pub(crate) async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         self.0.recv_from(bytes).await
     }
 }

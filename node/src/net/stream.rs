@@ -32,7 +32,7 @@ pub struct TlsStream {
 
 /// A connection between two threads.
 #[derive(Debug)]
-pub struct Detached {
+pub(crate) struct Detached {
     tcp: super::DetachedSocket,
     /// Boxed, because each note to an engine is as large as the largest.
     session: Option<Box<Connection>>,
@@ -41,7 +41,7 @@ pub struct Detached {
 }
 
 /// Removes a connection from the reactor of this thread.
-pub fn detach(stream: Stream) -> io::Result<Detached> {
+pub(crate) fn detach(stream: Stream) -> io::Result<Detached> {
     let (tcp, session) = match stream {
         Stream::Plain(tcp) => (tcp, None),
         Stream::Tls(tls) => (tls.tcp, Some(Box::new(tls.session))),
@@ -50,7 +50,7 @@ pub fn detach(stream: Stream) -> io::Result<Detached> {
 }
 
 /// Adds a connection to the reactor of this thread.
-pub fn attach(detached: Detached) -> io::Result<Stream> {
+pub(crate) fn attach(detached: Detached) -> io::Result<Stream> {
     let tcp = super::attach_socket(detached.tcp)?;
     Ok(match detached.session {
         None => Stream::Plain(tcp),
@@ -59,7 +59,7 @@ pub fn attach(detached: Detached) -> io::Result<Stream> {
 }
 
 /// Reads the `ClientHello` of a TLS client. It decides which configuration answers.
-pub async fn read_hello(tcp: &mut TcpStream) -> io::Result<Accepted> {
+pub(crate) async fn read_hello(tcp: &mut TcpStream) -> io::Result<Accepted> {
     let mut acceptor = Acceptor::default();
     poll_fn(|context| {
         loop {
@@ -82,7 +82,7 @@ pub async fn read_hello(tcp: &mut TcpStream) -> io::Result<Accepted> {
 }
 
 /// Completes the handshake of a client whose `ClientHello` was read.
-pub async fn accept(
+pub(crate) async fn accept(
     mut tcp: TcpStream,
     accepted: Accepted,
     config: Arc<ServerConfig>,
@@ -98,7 +98,7 @@ pub async fn accept(
 }
 
 /// Starts a TLS connection to the server `name`.
-pub async fn connect(
+pub(crate) async fn connect(
     tcp: TcpStream,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
@@ -163,12 +163,12 @@ impl Stream {
 
     /// Whether accepted bytes still wait in the TLS buffer. Then the stream needs a flush once the
     /// socket takes more.
-    pub fn wants_flush(&self) -> bool {
+    pub(crate) fn wants_flush(&self) -> bool {
         matches!(self, Self::Tls(tls) if tls.session.wants_write())
     }
 
     /// Sends a `close_notify` alert, if that needs no waiting.
-    pub fn close_notify(&mut self) {
+    pub(crate) fn close_notify(&mut self) {
         if let Self::Tls(tls) = self {
             tls.session.send_close_notify();
             let _ = tls.poll_drain(&mut Context::from_waker(Waker::noop()));

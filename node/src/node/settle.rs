@@ -28,7 +28,7 @@ pub struct Settled {
     pub waited: Option<Waited>,
 }
 
-/// Like [`Newcomer::settle_with_ring`]. But unless the node founds by itself, its ports are open
+/// Like [`Newcomer::settle`]. But unless the node founds by itself, its ports are open
 /// while it waits: for probes, for other founders, and for `driftless found`. `listens` gets the
 /// reason of that wait when it begins.
 ///

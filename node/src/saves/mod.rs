@@ -40,7 +40,7 @@ const MOST_LISTED: usize = 100;
 
 /// The task that writes the backups of a node.
 #[derive(Debug)]
-pub struct Saver {
+pub(crate) struct Saver {
     path: PathBuf,
     s3_endpoint: Option<String>,
     cluster: String,
@@ -56,7 +56,7 @@ pub struct Saver {
 
 impl Saver {
     /// Tells the engines that the node has a folder for backups. Does not look at it yet.
-    pub fn new(
+    pub(crate) fn new(
         path: &Path,
         settings: &Settings,
         engines: Vec<Arc<Inbox>>,
@@ -83,7 +83,7 @@ impl Saver {
 
     /// Writes backups for ever. Files block, so it needs a thread of its own. The node must have
     /// recovered its ring.
-    pub async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         if let Err(error) = self.look_back() {
             self.fail(&error);
         }

@@ -86,7 +86,7 @@ impl RingSummary {
 impl Flags {
     /// These flags without the settings that the ring can change.
     #[must_use]
-    pub fn without_ring_settings(&self) -> Self {
+    pub(crate) fn without_ring_settings(&self) -> Self {
         Self {
             replication_factor: None,
             partitions: None,

@@ -32,7 +32,8 @@ pub use membership::{Membership, RingSummary};
 pub use port_map::PortMap;
 pub use recipe::Recipe;
 pub use row::Row;
-pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
+pub(crate) use table::MOST_NODES;
+pub use table::{Flags, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
 pub use units::parse_duration;
 pub(crate) use value::without_return;
@@ -99,7 +100,7 @@ pub enum ClientCertificates {
 
 impl Shared {
     /// The id of the cluster, made from its name.
-    pub fn cluster_id(&self) -> ClusterId {
+    pub(crate) fn cluster_id(&self) -> ClusterId {
         ClusterId(xxh3_64(self.cluster.as_bytes()))
     }
 
@@ -284,7 +285,7 @@ impl Settings {
     }
 
     /// Every setting as CONFIG GET shows it: by Redis's name where Redis has the same setting.
-    pub fn in_redis_words(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn in_redis_words(&self) -> Vec<(&'static str, String)> {
         let entry = |(name, value): (&'static str, String)| match find(name).redis {
             Some("loglevel") => ("loglevel", log::level_in_redis_words(&value).to_owned()),
             redis => (redis.unwrap_or(name), value),
@@ -294,7 +295,7 @@ impl Settings {
 }
 
 /// The default directory of a node.
-pub fn node_dir(node: u32) -> PathBuf {
+pub(crate) fn node_dir(node: u32) -> PathBuf {
     format!("data/node{node}").into()
 }
 

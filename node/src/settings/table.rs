@@ -24,7 +24,7 @@ use crate::error::NodeError;
 use crate::log::LogFormat;
 
 /// The highest number of a node: default ports are counted up from it.
-pub const MOST_NODES: u32 = driftless_core::NodeId::MOST.0;
+pub(crate) const MOST_NODES: u32 = driftless_core::NodeId::MOST.0;
 /// Nodes, or the number of one.
 const NODES: RangeInclusive<u64> = 1..=MOST_NODES as u64;
 /// Ports of a node less its number.

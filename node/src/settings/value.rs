@@ -280,7 +280,7 @@ pub struct Keyspaces(pub KeyspaceSet);
 
 impl Keyspaces {
     /// All but the first.
-    pub const OTHERS: Self = Self(KeyspaceSet(!1));
+    pub(crate) const OTHERS: Self = Self(KeyspaceSet(!1));
 }
 
 impl Value for Keyspaces {

@@ -13,7 +13,7 @@ use crate::overview::BackupFacts;
 
 /// Connects the task that writes backups with the engines and the doors.
 #[derive(Debug, Default)]
-pub struct Backups {
+pub(crate) struct Backups {
     /// `None`: the node has no folder for backups.
     state: Mutex<Option<(Saves, Option<BackupFile>)>>,
     listing: Mutex<Option<BackupListing>>,
@@ -24,7 +24,7 @@ pub struct Backups {
 
 /// A complete backup in the folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BackupFile {
+pub(crate) struct BackupFile {
     /// Its name within the folder.
     pub name: String,
     /// Its size.
@@ -63,7 +63,7 @@ impl Backups {
     }
 
     /// Notes the attempts so far, and the newest file.
-    pub fn note(&self, saves: Saves, last: Option<BackupFile>) {
+    pub(crate) fn note(&self, saves: Saves, last: Option<BackupFile>) {
         *lock(&self.state) = Some((saves, last));
     }
 
@@ -79,7 +79,7 @@ impl Backups {
     }
 
     /// The facts for operators, if the node has a folder for backups.
-    pub fn facts(&self) -> Option<BackupFacts> {
+    pub(crate) fn facts(&self) -> Option<BackupFacts> {
         let (saves, last) = lock(&self.state).clone()?;
         Some(BackupFacts {
             last_at: saves.last_at.map(|at| at.0 / 1_000),

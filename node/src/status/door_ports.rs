@@ -2,7 +2,7 @@
 
 /// The ports that a node announces to the others through gossip. 0 stands for a closed door.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DoorPorts {
+pub(crate) struct DoorPorts {
     /// For Redis clients.
     pub clients: u16,
     /// For Redis clients in cluster mode.
@@ -17,14 +17,14 @@ pub struct DoorPorts {
 
 impl DoorPorts {
     /// Encodes the ports for gossip.
-    pub fn to_bytes(self) -> Vec<u8> {
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
         let Self { clients, cluster, lines, http, grpc } = self;
         format!("clients={clients} cluster={cluster} lines={lines} http={http} grpc={grpc}")
             .into_bytes()
     }
 
     /// Decodes the ports. Unknown names are ignored, because another version may send more.
-    pub fn from_bytes(bytes: &[u8]) -> Self {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Self {
         let text = String::from_utf8_lossy(bytes);
         let mut ports = Self::default();
         for (name, port) in text.split_whitespace().filter_map(|word| word.split_once('=')) {

@@ -8,7 +8,7 @@ use super::{EngineFacts, KeyCounts};
 
 /// The facts about an eventual partition.
 #[derive(Clone, Copy, Debug)]
-pub struct EventualPartitionFacts {
+pub(crate) struct EventualPartitionFacts {
     /// Its id.
     pub partition: PartitionId,
     /// The first of its nodes that this node hears, and if possible a filled one.
@@ -19,7 +19,7 @@ pub struct EventualPartitionFacts {
 
 /// The facts about an eventual replica.
 #[derive(Clone, Copy, Debug)]
-pub struct EventualReplicaFacts {
+pub(crate) struct EventualReplicaFacts {
     /// Its state and its records.
     pub facts: EventualFacts,
     /// Whether its node is the first one of the partition.
@@ -49,19 +49,21 @@ impl EventualPartitionFacts {
 }
 
 /// All eventual partitions, in order.
-pub fn eventual_partitions(engines: &[EngineFacts]) -> Vec<EventualPartitionFacts> {
+pub(crate) fn eventual_partitions(engines: &[EngineFacts]) -> Vec<EventualPartitionFacts> {
     let mut all: Vec<_> = engines.iter().flat_map(|engine| &engine.eventual).copied().collect();
     all.sort_unstable_by_key(|facts| facts.partition);
     all
 }
 
 /// The eventual replicas on this node.
-pub fn eventual_replicas(engines: &[EngineFacts]) -> impl Iterator<Item = EventualReplicaFacts> {
+pub(crate) fn eventual_replicas(
+    engines: &[EngineFacts],
+) -> impl Iterator<Item = EventualReplicaFacts> {
     engines.iter().flat_map(|engine| &engine.eventual).filter_map(|facts| facts.replica)
 }
 
 /// The counters of eventual replicas with their names, summed over all engines.
-pub fn eventual_counts(engines: &[EngineFacts]) -> [(&'static str, u64); 10] {
+pub(crate) fn eventual_counts(engines: &[EngineFacts]) -> [(&'static str, u64); 10] {
     let mut sums = EventualCounts::default().named();
     for engine in engines {
         for ((_, sum), (_, count)) in sums.iter_mut().zip(engine.counts.eventual.named()) {

@@ -9,7 +9,7 @@ use super::{KEYSPACE_OF_DOORS, NodeStatus, lock};
 
 impl NodeStatus {
     /// The health of this node, by the last facts of its engines.
-    pub fn health(&self) -> Health {
+    pub(crate) fn health(&self) -> Health {
         let engines: Vec<_> = self.vitals.iter().map(|it| lock(it).clone()).collect();
         let mut health = self.outlook(&self.ring()).health(&engines, KEYSPACE_OF_DOORS);
         if self.is_stopping() {

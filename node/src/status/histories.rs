@@ -5,7 +5,7 @@ use driftless_core::{Engine, PartitionId, WallTime};
 
 /// The history of one such replica.
 #[derive(Clone, Copy, Debug)]
-pub struct HistoryFacts {
+pub(crate) struct HistoryFacts {
     /// Its partition.
     pub partition: PartitionId,
     /// What an accepted loss does with it.

@@ -34,7 +34,7 @@ impl NodeStatus {
 
     /// The names of the nodes that have one. If a name may mean another node too, it ends with the
     /// number of its node.
-    pub fn names(&self) -> BTreeMap<NodeId, String> {
+    pub(crate) fn names(&self) -> BTreeMap<NodeId, String> {
         let members = lock(&self.members);
         let named = || members.iter().filter_map(|(node, it)| Some((*node, it.name.as_deref()?)));
         let mut holders: BTreeMap<&str, u32> = BTreeMap::new();

@@ -4,7 +4,7 @@ use super::{PartitionFacts, ReplicaFacts};
 
 /// The terms and entries of the replicas that an engine holds, or has held since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// Sum of their terms.
     pub terms: u64,
     /// Sum of their committed entries.

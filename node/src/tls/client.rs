@@ -1,6 +1,5 @@
 //! TLS for the other programs of this crate, which connect to a node as clients.
 
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use rustls::ClientConfig;
@@ -14,17 +13,6 @@ use super::Pem;
 use super::files::{VERSIONS, authorities, own};
 use super::trust::{AnyVerifier, NodeVerifier};
 use crate::error::NodeError;
-
-/// The certificates that a client accepts. The files contain authorities in PEM.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trust {
-    /// Those signed by an authority, if they name the server.
-    Named(PathBuf),
-    /// Those signed by an authority, for any name.
-    Signed(PathBuf),
-    /// All certificates.
-    Anybody,
-}
 
 /// How a client checks the certificate of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,32 +45,6 @@ pub fn to_checked_server(
         Check::Nothing => Arc::new(AnyVerifier),
     };
     configure(verifier, shown)
-}
-
-/// Like [`to_checked_server`], with files.
-pub fn to_server(
-    trust: &Trust,
-    shown: Option<(&Path, &Path)>,
-) -> Result<Arc<ClientConfig>, NodeError> {
-    match trust {
-        Trust::Named(path) => with_files(Check::Named(&Pem::file(path)), shown),
-        Trust::Signed(path) => with_files(Check::Signed(&Pem::file(path)), shown),
-        Trust::Anybody => with_files(Check::Nothing, shown),
-    }
-}
-
-/// Like [`to_server`], for a server whose certificate is signed by an authority of the operating
-/// system. `SSL_CERT_FILE` and `SSL_CERT_DIR` name other authorities.
-pub fn to_public_server(shown: Option<(&Path, &Path)>) -> Result<Arc<ClientConfig>, NodeError> {
-    with_files(Check::Public, shown)
-}
-
-fn with_files(
-    check: Check<'_>,
-    shown: Option<(&Path, &Path)>,
-) -> Result<Arc<ClientConfig>, NodeError> {
-    let shown = shown.map(|(cert, key)| (Pem::file(cert), Pem::file(key)));
-    to_checked_server(check, shown.as_ref().map(|(cert, key)| (cert, key)))
 }
 
 fn public_roots() -> Result<Arc<RootCertStore>, NodeError> {

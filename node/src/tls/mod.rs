@@ -23,7 +23,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-pub use client::{Check, Trust, to_checked_server, to_public_server, to_server};
+pub use client::{Check, to_checked_server};
 pub use pem::Pem;
 pub(crate) use refusal::Refusal;
 pub use refusal::with_remedy;
@@ -280,7 +280,7 @@ impl Tls {
     }
 
     /// Turns a connection to the node at `address` into a TLS connection, if nodes use TLS.
-    pub async fn connect_to_node(
+    pub(crate) async fn connect_to_node(
         &self,
         stream: TcpStream,
         address: SocketAddr,
@@ -301,16 +301,7 @@ impl Tls {
         net::connect(stream, ServerName::from(address.ip()), config).await
     }
 
-    /// Turns a connection to the HTTP door at `address` into a TLS connection, if doors use TLS.
-    pub async fn connect_to_http(
-        &self,
-        stream: TcpStream,
-        address: SocketAddr,
-    ) -> io::Result<Stream> {
-        self.connect_to_door(stream, address, self.settings.doors).await
-    }
-
-    /// The same for a node whose doors may differ from those of this one.
+    /// Turns a connection to the HTTP door at `address` into a TLS connection, if it `has_tls`.
     pub(crate) async fn connect_to_door(
         &self,
         stream: TcpStream,
@@ -337,7 +328,7 @@ impl Tls {
 
     /// Reloads the files when they change, and after SIGHUP. New connections use the new
     /// certificates. Returns at once if there are no files.
-    pub async fn reload_on_change(self: Arc<Self>) {
+    pub(crate) async fn reload_on_change(self: Arc<Self>) {
         if self.settings.files.is_none() {
             return;
         }

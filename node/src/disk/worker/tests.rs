@@ -62,7 +62,7 @@ fn run(queue: &DiskQueue, report: impl FnMut(SyncToken)) -> io::Result<()> {
 /// were reported at once.
 fn submit(works: Vec<DiskBatch>) -> (Vec<String>, Vec<SyncToken>) {
     let notes = Notes::default();
-    let queue = DiskQueue::new(Box::new(notes.clone()));
+    let queue = Arc::new(DiskQueue::in_order(Box::new(notes.clone()), KEEP_BYTES));
     let mut at_once = Vec::new();
     for mut batch in works {
         queue.submit(&mut batch, &mut at_once).unwrap();
@@ -152,7 +152,7 @@ fn whole_blocks_are_written_back() {
 fn after_an_error_the_unsynced_end_is_cut_off_unless_it_was_reported() {
     for reports in [false, true] {
         let notes = Notes::default();
-        let queue = DiskQueue::new(Box::new(notes.clone()));
+        let queue = Arc::new(DiskQueue::in_order(Box::new(notes.clone()), KEEP_BYTES));
         let mut batch = DiskBatch::default();
         batch.write(BROKEN, 0, b"ab");
         if reports {

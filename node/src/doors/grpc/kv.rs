@@ -113,7 +113,7 @@ impl proto::kv_server::Kv for Kv {
                 let Some(cursor) = cursor else { return Ok(None) };
                 let mut session = sessions.session(&head).await.map_err(status)?;
                 let (cursor, keys) = session
-                    .scan_page_as(counting, cursor, &pattern, u64::from(page))
+                    .scan_page(counting, cursor, &pattern, u64::from(page))
                     .await
                     .map_err(status)?;
                 let next = Some(cursor).filter(|cursor| *cursor != 0);

@@ -167,8 +167,7 @@ impl<'a> Sampler<'a> {
     async fn step_at_old_node(&mut self, cursor: u64, count: u64) -> Result<u64, CommandError> {
         let pattern = starts_with(self.prefix);
         let count = count.min(KEYS);
-        let (next, names) =
-            self.session.scan_as(Counting::Uncounted, cursor, &pattern, count).await?;
+        let (next, names) = self.session.scan(Counting::Uncounted, cursor, &pattern, count).await?;
         let rest = PLACES - cursor % PLACES;
         let visited = (next % PLACES).saturating_sub(cursor % PLACES);
         let weight = (rest + visited / 2).checked_div(visited).unwrap_or(1);

@@ -304,7 +304,7 @@ async fn led_keys(client: &mut Client) -> Result<(Vec<Vec<u8>>, bool), CommandEr
     let mut escaped = 0;
     loop {
         let counting = if cursor == 0 { Counting::Counted } else { Counting::Uncounted };
-        let (next, found) = client.session.scan_as(counting, cursor, b"*", SCAN_COUNT).await?;
+        let (next, found) = client.session.scan(counting, cursor, b"*", SCAN_COUNT).await?;
         let led = found.iter().filter(|key| status.server_of(key) == node);
         escaped += led.clone().map(|key| text::escaped_len(key)).sum::<usize>();
         let fits = text::check_len(escaped, client.session.bounds());

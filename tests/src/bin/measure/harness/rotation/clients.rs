@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use driftless::tls::{Check, Pem, to_checked_server};
 use driftless_tests::cluster::PATIENCE;
 use driftless_tests::http::Kept;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -32,7 +33,7 @@ pub(super) struct Credentials {
 
 /// Trusts the authorities in a file.
 pub(super) fn trusting(file: &Path) -> Result<Arc<ClientConfig>, Failure> {
-    Ok(driftless::tls::to_server(&driftless::tls::Trust::Named(file.to_owned()), None)?)
+    Ok(to_checked_server(Check::Named(&Pem::file(file)), None)?)
 }
 
 #[derive(Clone, Copy, Debug)]
