@@ -330,9 +330,10 @@ impl Wal {
             }
         });
         match queue {
-            Queue::Log => self.syncs.deadline = None,
+            // The deadline may be for bytes behind a full segment.
+            Queue::Log if file == FileId::Segment(self.number) => self.syncs.deadline = None,
             Queue::Reports => self.plan_sync(now),
-            Queue::Snapshots => {}
+            Queue::Log | Queue::Snapshots => {}
         }
         self.syncs.snapshot_was_last = queue == Queue::Snapshots;
         self.syncs.queues[queue as usize] = Some((token, target));

@@ -11,10 +11,16 @@ fn no_order_of_disks_destroys_a_write() {
     }
 }
 
-/// A node has lost the file of its ring, and takes a snapshot before it gets the ring again.
 #[test]
-fn a_snapshot_without_a_ring_hides_no_second_history() {
-    assert_eq!(play(118_110_909), None, "driftless-sim unfair-disks --seeds 118110909..118110910");
+fn the_stories_that_have_shown_a_bug_pass() {
+    for (seed, what) in [
+        (118_110_909, "a node without its ring takes a snapshot"),
+        (118_504_160, "the note of a commit begins a segment"),
+        (118_505_205, "an empty node has heard only a substitute"),
+    ] {
+        let command = format!("driftless-sim unfair-disks --seeds {seed}..{}", seed + 1);
+        assert_eq!(play(seed), None, "{what}: {command}");
+    }
 }
 
 #[test]

@@ -8,10 +8,10 @@ use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Shared};
 use crate::event::Event;
-use crate::ids::{Life, NodeId};
+use crate::ids::{Epoch, Life, NodeId};
 use crate::message::Heartbeat;
 use crate::outputs::Outputs;
-use crate::peers::Missed;
+use crate::peers::{LivesReport, Missed};
 use crate::ring::Level;
 
 /// At each heartbeat: stores what is known of lives, if that has changed.
@@ -50,9 +50,14 @@ impl Engine {
         heartbeat: &Heartbeat<'_>,
         out: &mut Outputs,
     ) -> bool {
-        let Shared { peers, life, flaw, begun, .. } = &mut self.shared;
+        let Shared { peers, life, flaw, begun, ring, .. } = &mut self.shared;
         let known = heartbeat.knows;
-        let Some(missed) = peers.own_lives.judge(*life, known, heartbeat.lives, *flaw) else {
+        // An empty node reports on lives once it has heard a report. So far it knows only substitutes.
+        let is_empty = heartbeat.epoch == Epoch(0)
+            && ring.epoch() > Epoch(0)
+            && ring.level() >= Level::RELEASE_0_7;
+        let report = heartbeat.lives.or_else(|| is_empty.then(LivesReport::default));
+        let Some(missed) = peers.own_lives.judge(*life, known, report, *flaw) else {
             return true;
         };
         let has_begun = *begun;
