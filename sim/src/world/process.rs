@@ -138,7 +138,7 @@ impl World {
     }
 
     /// The configuration of an engine that takes turns. A mere reading of its disk needs less.
-    fn config_to_run(&self, node: usize, thread: usize) -> EngineConfig {
+    pub(super) fn config_to_run(&self, node: usize, thread: usize) -> EngineConfig {
         let limits = &self.options.limits;
         let mut config = self.machines.engine_config(node, thread, &self.options);
         config.budget = within_budget::limit(within_budget::of_process(limits), limits);

@@ -26,11 +26,10 @@ impl World {
         let Self { options, machines, .. } = self;
         let node = options.nodes - 1;
         let thread = usize::from(options.engines) - 1;
-        let engine = machines.engine_config(node, thread, options);
-        let clients = machines.client_settings(node, options).unwrap_or_default();
+        let engine = self.config_to_run(node, thread);
         let gossip = &options.gossip;
         let ring = machines.rings.newest().settings();
-        format!("{engine:#?}\n{clients:#?}\n{gossip:#?}\n{ring:#?}")
+        format!("{engine:#?}\n{gossip:#?}\n{ring:#?}")
     }
 
     /// Cuts links until the network is healed.

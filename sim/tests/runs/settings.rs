@@ -7,11 +7,14 @@ use driftless_sim::draw::draw;
 use driftless_sim::world::World;
 
 /// The fields that no seed varies, each with the reason.
-const FIXED: [(&str, &str); 4] = [
+const FIXED: [(&str, &str); 7] = [
     ("EngineConfig.bug", "only hunts plant a bug"),
+    ("EngineConfig.flaw", "only hunts plant a bug"),
     ("EngineConfig.cluster", "it is a name"),
+    ("EngineConfig.salvages", "it follows a file that only a real node keeps"),
     ("EngineConfig.secret", "it only seeds hashes"),
     ("EngineConfig.server", "it describes the real process, and its password"),
+    ("EngineConfig.synced_end", "each start reads it from the disk"),
 ];
 /// Some seed must set each limit to this or less: a run writes about as many bytes.
 const SMALL: u64 = 128 << 10;
