@@ -51,7 +51,7 @@ struct Heard {
 struct Missed {
     /// They came after this one.
     after: Run,
-    /// One of them may have been trusted. A copy of a running node has missed the end of such a run.
+    /// One of them may have been trusted. A copy of a running node misses the end of such a run.
     has_trusted: bool,
 }
 

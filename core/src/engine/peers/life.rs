@@ -33,9 +33,9 @@ pub(super) fn store(context: &mut Context<'_>) {
     }
 }
 
-/// The other disk may have had further lives after the `known` one, which only lost disks have heard.
-/// Their promises need no other repair, so they must count as earlier than the next life here. The
-/// step shrinks with the numbers that are left, which so last for 700,000 replaced disks.
+/// The other disk may have had lives after the `known` one, which only lost disks have heard. The
+/// coming repair covers their promises, so they must count as earlier than the next life here. The
+/// step shrinks with the numbers that are left, so these last for 700,000 replaced disks.
 fn above_unheard(known: Life) -> Life {
     let numbers_left = u64::from(u32::MAX) - known.number();
     Life::new(known.number() + (numbers_left >> 16), 0)
@@ -52,7 +52,7 @@ impl Engine {
     ) -> bool {
         let Shared { peers, life, flaw, begun, ring, .. } = &mut self.shared;
         let known = heartbeat.knows;
-        // An empty node reports on lives once it has heard a report. So far it knows only substitutes.
+        // An empty node sends reports once it has heard one. Until then it knows only substitutes.
         let is_empty = heartbeat.epoch == Epoch(0)
             && ring.epoch() > Epoch(0)
             && ring.level() >= Level::RELEASE_0_7;
