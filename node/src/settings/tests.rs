@@ -215,6 +215,8 @@ fn the_shown_default_is_the_one_in_use() {
         if let Some(number) = compute(&row.default, &values) {
             assert_eq!(*value, number.to_string(), "{name}: {}", row.default);
             formulas += 1;
+        } else if row.default == "none" {
+            assert!(value.is_empty() || value == "none", "{name}: {value}");
         } else if !row.default.contains(' ') && *name != "data-dir" {
             assert_eq!(*value, row.default, "{name}");
         }
