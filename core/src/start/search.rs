@@ -254,10 +254,7 @@ impl Search {
         let is_tied =
             |it: &&Candidate| it.evidence == best.evidence && !it.identity.matches(best.identity);
         if let Some(other) = candidates.iter().find(is_tied) {
-            // A node that still reads its disk may not show its cluster yet.
-            let starting = members.iter().find(|it| !it.greeting.is_serving);
-            let starting = starting.map(|it| Wait::Starting(it.at));
-            return Err(starting.unwrap_or(Wait::TwoClusters(best.at, other.at)));
+            return Err(Wait::TwoClusters(best.at, other.at));
         }
         heard.retain(|it| it.greeting.identity().matches(best.identity));
         Ok(())
