@@ -206,7 +206,7 @@ impl<'a> Copies<'a> {
             (Some(absent), None) => (None, Verdict::Missing(absent)),
         };
         // Behind a gap, the first entry of a term is not known.
-        let others = chosen.filter(|copy| !copy.extent.has_gaps()).map(|it| self.others_than(&it));
+        let others = chosen.filter(|copy| !copy.extent.has_gaps()).map(|it| self.others_than(it));
         let others = others.filter(|nodes| !nodes.is_empty());
         let verdict = others.map_or(verdict, Verdict::OtherHistory);
         let sources = chosen.iter().map(|copy| copy.source).collect();

@@ -209,7 +209,7 @@ const WITNESSES: &[Witness] = &[
     witness!(NewerLogClearsReturn, "RepairIsNew", "repair/a_repaired_substitute_outdates_the_real_disk"),
     witness!(RepairsUnreported, "RepairIsNew", "repair/a_leader_reports_the_repair_of_a_substitute"),
     witness!(TrustedLifeIgnored, "RepairIsNew", "repair/a_disk_that_has_returned_outdates_its_copy"),
-    witness!(SegmentsHideLives, "LeaderCompleteness", "repair/a_repaired_substitute_outdates_the_real_disk"),
+    witness!(SegmentsHideLives, "LeaderCompleteness", "repair/restarts_do_not_hide_an_old_copy"),
     witness!(UnheardLifeResumes, "RepairIsNew", "repair/a_disk_resumes_only_before_a_witness"),
     witness!(NoticeHasNoTimer, "NoStepIsMissed", "replication/followers_learn_of_a_commit"),
     witness!(ReplyLeavesWithoutNotice, "NoStepIsMissed", "replication/followers_learn_of_a_commit"),

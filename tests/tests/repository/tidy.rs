@@ -45,7 +45,9 @@ const LAYERS: [(&str, &[&str]); 6] = [
 ];
 
 /// Other imports within a layer, each with its reason.
-const NEIGHBOURS: [(&str, &str, &str); 4] = [
+const NEIGHBOURS: [(&str, &str, &str); 6] = [
+    ("config", "placement", "a setting names a set of keyspaces"),
+    ("event", "ring", "an event names a feature level"),
     ("command", "store", "commands are functions on the store"),
     ("crdt", "command", "a replicated type runs the commands of its type"),
     ("crdt", "store", "replicated types are values in the store"),
