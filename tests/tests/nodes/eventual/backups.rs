@@ -56,9 +56,10 @@ fn a_backup_without_a_majority_prunes_no_earlier_one() {
     let mut cluster = Cluster::start(3, &["--eventual=0-15"]);
     await_healthy(&cluster);
     let folder = cluster.log_path(0).with_extension("saved");
-    let place = format!("--backup-dir={}", folder.display());
     cluster.kill(0);
-    cluster.set_arguments(0, &[&place, "--backup-keep=1", "--patience-ms=500"]);
+    cluster.set_variable(0, "DRIFTLESS_BACKUP_DIR", folder.to_str().unwrap());
+    cluster.set_variable(0, "DRIFTLESS_BACKUP_KEEP", "1");
+    cluster.set_variable(0, "DRIFTLESS_PATIENCE_MS", "500");
     cluster.restart(0);
     await_healthy(&cluster);
     let save = |cluster: &Cluster| {
