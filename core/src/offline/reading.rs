@@ -80,7 +80,7 @@ impl Extent {
         self.lost_entries > 0 || self.lost_chunks > 0
     }
 
-    /// Takes what the log says beside the entries.
+    /// Adds the noted commit index and the marks of damage, once all entries are read.
     fn complete(&mut self, own: &RecoveredPartition, is_old_copy: bool) {
         let (term, index) = self.last;
         let noted = own.commit;

@@ -330,7 +330,7 @@ impl Wal {
             }
         });
         match queue {
-            // The deadline may be for bytes behind a full segment.
+            // The sync of a full segment leaves the deadline, which may be for later bytes.
             Queue::Log if file == FileId::Segment(self.number) => self.syncs.deadline = None,
             Queue::Reports => self.plan_sync(now),
             Queue::Log | Queue::Snapshots => {}

@@ -103,7 +103,7 @@ impl Engine {
         }
     }
 
-    /// Begins a life that follows a `known` one, with a number `above` this one. Forwarded commands
+    /// Begins the life that follows `known`, with a higher number than `above`. Forwarded commands
     /// bear numbers of the life that ends, so their outcomes are lost.
     fn rise(&mut self, known: Life, above: Life, damaged: bool, out: &mut Outputs) {
         let shared = &mut self.shared;

@@ -109,7 +109,7 @@ impl Way {
     }
 }
 
-/// Whether this is the error for an answer over a limit, and so many bytes exceed that limit.
+/// Whether `got` is an error that names a limit on answers, and `bytes` exceeds that limit.
 fn is_past_limit(bytes: usize, got: &Value<'_>) -> bool {
     let Value::Error(text) = got else { return false };
     let limit = LIMIT_ERRORS.iter().find_map(|start| text.strip_prefix(start.as_bytes()));
