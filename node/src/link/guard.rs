@@ -180,7 +180,7 @@ impl Guard {
             keys.find_map(|(proof, key)| Some((heard.open(&key)?, proof, key)))
         };
         let Some((sealed, proof, key)) = opened else { return Err(proof::refuse(stream).await) };
-        let sealed = sealed?;
+        let mut sealed = sealed?;
         if sealed.to.is_some_and(|to| to != node) {
             return Err(HelloError::Foreign);
         }
@@ -188,6 +188,9 @@ impl Guard {
         if verdict == Verdict::Refuse {
             return Err(proof::refuse(stream).await);
         }
+        // A member may hide the hash secret for a change of the users that this node has missed.
+        let shown = sealed.hello.hash_secret;
+        sealed.hello.hash_secret = self.screen().and_then(|screen| screen.unveil(shown)).or(shown);
         let theirs = self.proven(sealed, proof);
         if let Some(hello) = answer(&theirs) {
             let hello = veiled(hello, verdict == Verdict::Hold);

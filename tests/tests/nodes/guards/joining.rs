@@ -135,17 +135,26 @@ fn a_survivor_without_a_leader_judges_by_its_directory() {
 
 #[test]
 fn a_cluster_with_a_revoked_setting_gets_a_secret_node_by_node() {
-    let mut cluster = Cluster::start(2, OLD);
-    run(&cluster, Some("old"), "CONFIG SET requirepass new");
-    let flags = ["--password=new", "--cluster-secret=secret", "--accepted-secret=old"];
-    for flags in [&flags[..], &flags[..2]] {
-        for at in 0..2 {
-            cluster.kill(at);
-            start_with(&mut cluster, at, flags);
-            write(&cluster, at, Some("new"));
+    // A node may crash before it has recorded the change.
+    for forgetful in 0..2 {
+        let mut cluster = Cluster::start(2, OLD);
+        write(&cluster, forgetful, Some("old"));
+        let record = cluster.data_dir(forgetful).join("logins.toml");
+        let mut outdated = fs::read(&record).map(Some).unwrap();
+        run(&cluster, Some("old"), "CONFIG SET requirepass new");
+        let flags = ["--password=new", "--cluster-secret=secret", "--accepted-secret=old"];
+        for flags in [&flags[..], &flags[..2]] {
+            for at in [forgetful, 1 - forgetful] {
+                cluster.kill(at);
+                if let Some(outdated) = outdated.take() {
+                    fs::write(&record, outdated).unwrap();
+                }
+                start_with(&mut cluster, at, flags);
+                write(&cluster, at, Some("new"));
+            }
         }
+        assert_refused(&cluster, NEW);
     }
-    assert_refused(&cluster, NEW);
 }
 
 #[cfg(target_os = "linux")]
