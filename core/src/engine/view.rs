@@ -184,8 +184,16 @@ impl<'e> ReplicaView<'e> {
     }
 
     /// The bytes of the write in parts that it cannot apply yet, because the last part is missing.
+    /// Writes that are whole and committed do not count: a start replays them over several turns.
     pub fn partial_write_bytes(&self) -> usize {
-        self.replica.logged_parts()
+        let Some(before) = self.replica.open_batch() else { return 0 };
+        let log = &self.replica.base.raft().log;
+        let ends_write = |index: &Index| {
+            let decoded = log.entry(*index).and_then(|(_, bytes)| entry::decode(bytes).ok());
+            decoded.is_some_and(|it| it.kind == entry::Kind::Rest)
+        };
+        let committed = (before.0 + 1..=self.commit.0).map(Index);
+        log.bytes_after(committed.rev().find(ends_write).unwrap_or(before)) as usize
     }
 
     /// The number of clients that wait here for an element.
