@@ -166,6 +166,7 @@ impl Nodes {
         self.servers[at].set_serving(false);
         let is_older = self.servers[at].is_older.load(Ordering::SeqCst);
         self.round.stops_older.fetch_or(is_older, Ordering::SeqCst);
+        self.round.stops_node.store(true, Ordering::SeqCst);
         match self.cluster.stop(at) {
             Some(0) => Ok(()),
             code => Err(format!("node {} stops with the exit code {code:?}", at + 1).into()),

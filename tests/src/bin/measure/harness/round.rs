@@ -66,6 +66,8 @@ pub(super) struct Round {
     pub(super) room: OnceLock<f64>,
     /// The number of reshardings that have begun.
     pub(super) reshardings: AtomicU64,
+    /// Whether a node was stopped by SIGTERM.
+    pub(super) stops_node: AtomicBool,
     /// Whether a node of a release before 0.5.0 was stopped.
     pub(super) stops_older: AtomicBool,
     /// Whether a clock has stepped back, in this round or an earlier one.

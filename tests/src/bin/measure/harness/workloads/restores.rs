@@ -84,7 +84,11 @@ impl Restores {
             is_ambiguous =
                 round.has_stepped_back.load(Ordering::SeqCst) && said.ends_with(AMBIGUOUS);
             // A full cache evicts all the time, which `restore` reports after its last write.
-            if is_ambiguous || said.contains("keys were evicted during the restore") {
+            let has_evicted = said.contains("keys were evicted during the restore");
+            // So it does if a node has taken its count of evictions with it.
+            let has_lost_count = said.contains("could not be asked may have evicted keys")
+                && (round.stops_node.load(Ordering::SeqCst) || round.failure.get().is_some());
+            if is_ambiguous || has_evicted || has_lost_count {
                 return Ok(true);
             }
             Err(RedisError::from((ErrorKind::Client, "it has failed", said)))
