@@ -196,6 +196,11 @@ impl<'e> ReplicaView<'e> {
         log.bytes_after(committed.rev().find(ends_write).unwrap_or(before)) as usize
     }
 
+    /// The bytes beside its keys that count towards the memory limit once they exceed a reserve.
+    pub fn overhead_bytes(&self) -> usize {
+        self.replica.overhead_bytes()
+    }
+
     /// The number of clients that wait here for an element.
     pub fn waiting_clients(&self) -> usize {
         self.replica.blocked.waiting_clients()

@@ -62,7 +62,8 @@ impl Clients<'_> {
             harm.crowds.after_turn(now, (node, thread), engine.books());
         }
         let Some(limits) = limits else { return };
-        harm.sizes.measure((now, machines.nodes[node].boot), (node, thread), engine, &limits);
+        let run = (now, machines.nodes[node].boot);
+        harm.sizes.measure(run, (node, thread), (engine, self.options.engines), &limits);
         let mut finished = engine.finished().iter().filter_map(|id| engine.view(*id));
         let spares = machines.faulty && finished.any(|view| view.spared().next().is_some());
         Rare::FollowerSpared.count_once_if(spares);

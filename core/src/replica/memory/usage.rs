@@ -45,12 +45,17 @@ impl CatchUp {
 }
 
 impl Replica {
+    /// The bytes of its history of changes and its table of accesses.
+    pub(crate) fn overhead_bytes(&self) -> usize {
+        self.base.store.changes().memory() + self.eviction.memory()
+    }
+
     /// What this replica uses at a node with this policy, and the bytes of its overhead.
     pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> (Usage, u64) {
         let data = self.base.store.live_memory() as u64;
         let gained = (self.snapshot.received().unwrap_or(0) as u64).saturating_sub(data);
         let unapplied = self.base.raft.log.bytes_after(self.base.applied);
-        let beside = (self.base.store.changes().memory() + self.eviction.memory()) as u64;
+        let beside = self.overhead_bytes() as u64;
         // A new partition of a resharding evicts nothing, because it has to mirror the old ones.
         let serves = context.partitioning.has(self.base.id);
         let evictable =

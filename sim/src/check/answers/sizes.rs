@@ -16,6 +16,8 @@ use crate::queue::Time;
 /// The most that an eventual replica keeps beside its keys: for each of them, and at least.
 const ACCESS_BYTES: u64 = 16;
 const LEAST_ACCESS_BYTES: u64 = 1 << 10;
+/// What consensus replicas keep beside their keys counts only beyond this part of the limit.
+const OVERHEAD_PART: u64 = 10;
 
 /// The sizes of all nodes over time.
 #[derive(Debug, Default)]
@@ -53,12 +55,12 @@ struct Sample {
 }
 
 impl Sizes {
-    /// An engine with these limits has finished a turn, in some run of its process.
+    /// One of a node's `engines` has finished a turn with these limits, in some run of its process.
     pub(crate) fn measure(
         &mut self,
         (now, boot): (Time, u32),
         place: (usize, usize),
-        engine: &Engine,
+        (engine, engines): (&Engine, u8),
         capacity: &Capacity,
     ) {
         // An earlier process may have had more engines.
@@ -75,11 +77,13 @@ impl Sizes {
         let mut keys = 0;
         let mut all = 0;
         let mut least = 0;
+        let mut overhead = 0;
         for view in engine.partitions().filter_map(|id| engine.view(id)) {
             let id = view.partition;
             let state = (view.term, view.applied);
             let stored = view.store().live_memory() as u64;
             let own = stored + view.store().index_memory() as u64;
+            overhead += view.overhead_bytes() as u64;
             let newest = self.newest.entry(id).or_default();
             if view.role == Role::Leader && view.has_caught_up() && state >= newest.0 {
                 *newest = (state, own);
@@ -108,6 +112,7 @@ impl Sizes {
             eventual += replicas * LEAST_ACCESS_BYTES + series.most_keys * ACCESS_BYTES;
         }
         let Capacity { memory, disk, .. } = *capacity;
+        keys += overhead.saturating_sub(memory / OVERHEAD_PART / u64::from(engines));
         let may_evict = engine.usage().evictable > 0;
         let sample =
             Sample { keys: keys + eventual, all: all + eventual, least, may_evict, memory, disk };

@@ -62,6 +62,8 @@ pub(super) type Explanation = Option<(PartitionId, usize)>;
 pub(super) struct Judge<'a> {
     pub(super) logs: &'a BTreeMap<PartitionId, Log>,
     pub(super) partitioning: &'a Partitioning,
+    /// All partitionings of the run, each with its end.
+    pub(super) partitionings: &'a [(Partitioning, Moment)],
     pub(super) floors: &'a Floors,
     /// The earliest moment at which the command may have taken effect.
     pub(super) since: Moment,
@@ -175,6 +177,18 @@ impl Judge<'_> {
         answers
     }
 
+    /// The commands that a blocking XREAD may have become in the partitions that have been replaced
+    /// since it was sent, by their words.
+    fn begun_before_cutover(&self, request: &Request) -> BTreeMap<Vec<Bytes>, Work> {
+        let earlier = self.partitionings.iter().take_while(|(it, _)| it != self.partitioning);
+        let homes =
+            earlier.filter(|(_, end)| *end >= self.since).flat_map(|it| request.homes(&it.0));
+        let logs = homes.filter_map(|home| self.logs.get(&home));
+        let steps = logs.flat_map(|log| &log.steps[log.steps_since(self.since)]);
+        let begun = steps.filter_map(|(_, state)| with_last_ids(request, state));
+        begun.map(|it| (it.words.clone(), Work::of(it))).collect()
+    }
+
     /// The answers that one log explains from a step on.
     fn answers_from(&self, log: &Log, first: usize, work: &Work) -> Vec<(usize, Answer)> {
         let home = log.id;
@@ -182,7 +196,7 @@ impl Judge<'_> {
         let logged = log.answers.get(&work.fingerprint()).into_iter().flatten();
         let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
         let spec = work.requests[0].spec;
-        let mut waiting = BTreeMap::new();
+        let mut waiting = self.begun_before_cutover(&work.requests[0]);
         if work.is_reading_transaction() && self.lies_in(home, work) {
             // The turn that has answered WATCH may have applied earlier writes first.
             let watching = Moment(self.watched.1.0.saturating_add(1));

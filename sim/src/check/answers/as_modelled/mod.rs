@@ -487,9 +487,18 @@ impl AsModelled {
         let mut explained = None;
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
             let floors = if is_stale { &no_floors } else { &session.floors };
-            match (Judge { logs, partitioning, floors, since, watched, way, in_cluster_mode })
-                .explain(work, &got)
-            {
+            let partitionings = &self.partitionings;
+            let judge = Judge {
+                logs,
+                partitioning,
+                partitionings,
+                floors,
+                since,
+                watched,
+                way,
+                in_cluster_mode,
+            };
+            match judge.explain(work, &got) {
                 Ok(explanation) => explained = explained.or(Some(explanation)),
                 Err(answers) => right = answers,
             }
@@ -535,8 +544,17 @@ impl AsModelled {
         let partitionings = self.partitionings.iter().filter(|(_, until)| *until >= since);
         let lasting = partitionings.map(|(partitioning, _)| {
             let watched = (&[][..], since);
-            Judge { logs, partitioning, floors, since, watched, way, in_cluster_mode: false }
-                .lasting_names(step)
+            Judge {
+                logs,
+                partitioning,
+                partitionings: &self.partitionings,
+                floors,
+                since,
+                watched,
+                way,
+                in_cluster_mode: false,
+            }
+            .lasting_names(step)
         });
         let lasting = lasting.reduce(|one, other| &one & &other).unwrap_or_default();
         let missing = lasting.difference(&names).next();
