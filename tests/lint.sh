@@ -37,8 +37,8 @@ if [[ ! -d $tools/typing/mypy || ! -d $tools/typing/redis || ! -d $tools/typing/
         types-PyYAML==6.0.12.20261229 valkey-glide-sync==2.6.0
 fi
 
-lint ruff check --no-cache sim/mutants.py
-PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py
+lint ruff check --no-cache sim/mutants.py sim/mutation
+PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py sim/mutation
 lint ruff check --no-cache tests/deployments
 PYTHONPATH=$tools/typing python3 -m mypy --config-file tests/deployments/mypy.ini tests/deployments
 lint shellcheck sim/coverage.sh tests/deployments.sh tests/kubernetes.sh tests/lint.sh tests/ordinary_clients.sh

@@ -27,7 +27,7 @@ jobs:
         run: rustup toolchain install 1.95 --profile minimal --component rustfmt
       # The power cuts and the test of the guide mount volumes, which needs root.
       - name: Run all checks that have no job of their own
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim planted
 
   clippy-and-rustdoc:
     runs-on: ubuntu-latest
@@ -53,6 +53,16 @@ jobs:
         run: rustup toolchain install 1.95 --profile minimal
       - name: Test the node in a simulated network
         run: cargo madsim --locked
+
+  planted-bugs:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal
+      - name: Show each planted bug by its witnesses
+        run: sim/mutants.py check
 
   instructions:
     runs-on: ubuntu-latest

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cpu_time::ProcessTime;
 use driftless_core::command::{self, Applying, Spec};
-use driftless_core::config::{Bug, EngineConfig};
+use driftless_core::config::EngineConfig;
 use driftless_core::crdt::{Crdt, Position, Writing};
 use driftless_core::dots::Actor;
 use driftless_core::resp::{Args, ArgsBuffer, Reply};
@@ -27,8 +27,10 @@ const VALUE: [u8; 64] = [b'v'; 64];
 const TURN: usize = 64;
 
 fn main() {
-    if cfg!(feature = "planted") {
-        eprintln!("planted bugs are compiled in: measure with `cargo bench -p driftless-core`");
+    if cfg!(feature = "simulation") {
+        eprintln!(
+            "the simulator's probes are compiled in: measure with `cargo bench -p driftless-core`"
+        );
         // `cargo test --all-targets` starts benchmarks too, and wants no figures.
         std::process::exit(i32::from(!cfg!(debug_assertions)));
     }
@@ -98,12 +100,11 @@ fn strings(config: &EngineConfig, names: &[Vec<u8>]) {
             let mut places = ArgsBuffer::default();
             let steps = usize::MAX;
             let visited = &Cell::new(0);
-            let bug = Bug::None;
             for name in names {
                 let (spec, args) = client.command(&[b"SET", name, &VALUE]);
                 operation.clear();
                 command::encode(spec, Keyspace(0), &args, &mut operation);
-                let at = Applying { now: NOW, version, steps, visited, bug };
+                let at = Applying { now: NOW, version, steps, visited };
                 let reply = &mut Reply::nowhere();
                 let _ = command::apply(&operation, at, &mut store, &mut places, reply);
             }

@@ -5,7 +5,6 @@
 
 use core::net::SocketAddr;
 
-use crate::config::Flaw;
 use crate::rng::Seed;
 use crate::swim::Swim;
 use crate::time::Now;
@@ -22,11 +21,6 @@ impl Cluster {
     /// A node that knows only itself and its seeds. The first turn starts its timers.
     pub fn new(config: ClusterConfig, seed: Seed) -> Self {
         Self { swim: Swim::new(config, seed) }
-    }
-
-    /// Plants a bug, for simulations.
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.swim.flaw = flaw;
     }
 
     /// Starts a turn. The driver must clear `out` first.

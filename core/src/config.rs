@@ -1,8 +1,6 @@
-//! The configuration of an engine: identity, limits, timeouts and planted bugs.
+//! The configuration of an engine: identity, limits and timeouts.
 
-mod bug;
 mod clients;
-mod flaw;
 mod size;
 mod synced_end;
 
@@ -14,10 +12,7 @@ use crate::ids::{ClusterId, EngineId, NodeId};
 use crate::placement::KeyspaceSet;
 use crate::time::Span;
 
-pub use bug::Bug;
-pub(crate) use bug::{names, planted};
 pub use clients::{ClientSettings, PubSubScope};
-pub use flaw::Flaw;
 pub(crate) use size::Size;
 pub use synced_end::SyncedEnd;
 
@@ -28,6 +23,9 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// `redis-server`. CONFIG SET then passes `appendonly`, `protected-mode`, `save` and
 /// `stop-writes-on-bgsave-error` on to it.
 pub const STANDALONE: &str = "driftless-standalone";
+
+/// Whether this build has the feature `simulation`, whose probes cost time.
+pub const IS_SIMULATION: bool = cfg!(feature = "simulation");
 
 /// The configuration of an engine.
 #[derive(Clone, Debug)]
@@ -87,12 +85,6 @@ pub struct EngineConfig {
     /// The consensus keyspaces whose replicas here keep their names in order, for KEYRANGE. Nodes
     /// may differ.
     pub ordered_keyspaces: KeyspaceSet,
-    /// The active planted bug. Has no effect without the feature `planted`.
-    #[cfg_attr(feature = "serde", serde(skip))]
-    pub bug: Bug,
-    /// The active planted bug. Has no effect without the feature `planted`.
-    #[cfg_attr(feature = "serde", serde(skip))]
-    pub flaw: Flaw,
 }
 
 /// Information about the server for clients, and the rules for their connections.
@@ -140,8 +132,6 @@ impl EngineConfig {
             reads_files: false,
             salvages: false,
             ordered_keyspaces: KeyspaceSet::default(),
-            bug: Bug::None,
-            flaw: Flaw::None,
         }
     }
 
@@ -161,8 +151,7 @@ impl EngineConfig {
     /// How long the transfer of `bytes` may take. Timeouts are extended by it.
     #[must_use]
     pub(crate) fn way_of(&self, bytes: u64) -> Span {
-        let way = Span(bytes.saturating_mul(Span::millis(1).0) / self.timing.slow_bytes.max(1));
-        planted!(way, self.bug, TimeoutsIgnoreBytes => Span(0))
+        Span(bytes.saturating_mul(Span::millis(1).0) / self.timing.slow_bytes.max(1))
     }
 }
 

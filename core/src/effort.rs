@@ -2,7 +2,7 @@
 //!
 //! The store reports each key and each item of a large collection that a walk visits. Lookups by
 //! name do not count, because arguments or a walk supply their names. Nothing flows back into the
-//! core, and without the feature `planted` all of this compiles to nothing.
+//! core, and without the feature `simulation` all of this compiles to nothing.
 
 /// One report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,11 +39,11 @@ pub enum Task {
     Orphans,
 }
 
-#[cfg(feature = "planted")]
+#[cfg(feature = "simulation")]
 static OBSERVER: once_cell::race::OnceRef<'static, fn(Effort)> = once_cell::race::OnceRef::new();
 
 /// Sends all reports to `observer`, on the thread that does the work. The first observer stays.
-#[cfg(feature = "planted")]
+#[cfg(feature = "simulation")]
 pub fn observe(observer: &'static fn(Effort)) {
     OBSERVER.get_or_init(|| observer);
 }
@@ -70,14 +70,14 @@ pub(crate) fn begin(task: impl FnOnce() -> Task) -> Running {
 #[must_use]
 pub(crate) struct Running;
 
-#[cfg(feature = "planted")]
+#[cfg(feature = "simulation")]
 impl Drop for Running {
     fn drop(&mut self) {
         report(|| Effort::End);
     }
 }
 
-#[cfg(feature = "planted")]
+#[cfg(feature = "simulation")]
 #[inline]
 fn report(effort: impl FnOnce() -> Effort) {
     if let Some(observer) = OBSERVER.get() {
@@ -85,6 +85,6 @@ fn report(effort: impl FnOnce() -> Effort) {
     }
 }
 
-#[cfg(not(feature = "planted"))]
+#[cfg(not(feature = "simulation"))]
 #[inline(always)]
 fn report(_: impl FnOnce() -> Effort) {}

@@ -51,7 +51,7 @@ pub use outputs::{
     AppliedFlush, Buffers, DiskBatch, DiskOp, DiskRead, FileId, FinalSave, Given, Outputs, Pool,
     ReadToken, Secret, SecretOutcome, SecretWork, SharedPart, SyncToken, Work, WorkDone,
 };
-#[cfg(any(test, feature = "planted"))]
+#[cfg(any(test, feature = "simulation"))]
 #[doc(hidden)]
 pub use raft::harness as raft_harness;
 pub use time::{Instant, Now, Span, Stamp, WallTime};

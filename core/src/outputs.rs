@@ -65,7 +65,7 @@ pub struct Outputs {
     pub wake_at: Option<(Instant, &'static str)>,
     /// Copies of the batches that eventual replicas have written, for the checkers of the
     /// simulator. A record that comes and goes within one turn shows nowhere else.
-    #[cfg(feature = "planted")]
+    #[cfg(feature = "simulation")]
     pub batches: Vec<(PartitionId, Vec<u8>)>,
 }
 
@@ -99,7 +99,7 @@ impl Outputs {
         self.flush = None;
         self.events.clear();
         self.wake_at = None;
-        #[cfg(feature = "planted")]
+        #[cfg(feature = "simulation")]
         self.batches.clear();
         if self.has_rare_work() {
             self.settings.clear();

@@ -4,7 +4,6 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
-use crate::config::{Bug, planted};
 use crate::ids::{Epoch, Index, NodeId};
 use crate::time::Span;
 
@@ -63,12 +62,11 @@ impl Config {
 
     /// Whether votes elect a candidate. Those of `damaged` replicas count only in a set of two,
     /// beside the vote of an intact one.
-    pub(crate) fn elects(&self, bug: Bug, intact: &[NodeId], damaged: &[NodeId]) -> bool {
+    pub(crate) fn elects(&self, intact: &[NodeId], damaged: &[NodeId]) -> bool {
         let majority = |set: &[NodeId]| {
             let count = |votes: &[NodeId]| set.iter().filter(|node| votes.contains(node)).count();
             let all = || set.iter().all(|node| intact.contains(node) || damaged.contains(node));
-            count(intact) >= majority_of(set, bug)
-                || (set.len() == 2 && count(intact) == 1 && all())
+            count(intact) >= majority_of(set) || (set.len() == 2 && count(intact) == 1 && all())
         };
         majority(&self.voters) && (self.outgoing.is_empty() || majority(&self.outgoing))
     }
@@ -88,10 +86,10 @@ impl Config {
     }
 
     /// Whether `holds` is true of a majority; during a change, of both sets.
-    pub(crate) fn quorum(&self, bug: Bug, holds: impl Fn(NodeId) -> bool) -> bool {
+    pub(crate) fn quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         let majority = |nodes: &[NodeId]| {
             let yes = nodes.iter().filter(|node| holds(**node)).count();
-            yes >= majority_of(nodes, bug)
+            yes >= majority_of(nodes)
         };
         majority(&self.voters) && (self.outgoing.is_empty() || majority(&self.outgoing))
     }
@@ -107,22 +105,19 @@ impl Config {
     }
 
     /// The highest index that a majority has reached; during a change, of both sets.
-    pub(crate) fn agreed(&self, bug: Bug, reached: impl Fn(NodeId) -> Index) -> Index {
+    pub(crate) fn agreed(&self, reached: impl Fn(NodeId) -> Index) -> Index {
         let median = |nodes: &[NodeId]| {
             let mut indices = [Index(0); MOST_VOTERS];
             for (slot, node) in indices.iter_mut().zip(nodes) {
                 *slot = reached(*node);
             }
             let indices = &mut indices[..nodes.len()];
-            if planted!(true, bug, UnsortedQuorum => false) {
-                indices.sort_unstable_by(|a, b| b.cmp(a));
-            }
-            indices[majority_of(nodes, bug) - 1]
+            indices.sort_unstable_by(|a, b| b.cmp(a));
+            indices[majority_of(nodes) - 1]
         };
-        let agreed = planted!(median(&self.voters), bug, LearnersCount => median(&self.members()));
+        let agreed = median(&self.voters);
 
-        let joint = planted!(self.is_joint(), bug, JointNeedsOnlyNew => false);
-        if joint { agreed.min(median(&self.outgoing)) } else { agreed }
+        if self.is_joint() { agreed.min(median(&self.outgoing)) } else { agreed }
     }
 
     pub(crate) fn put(&self, buffer: &mut Vec<u8>) {
@@ -165,8 +160,8 @@ pub(crate) fn same_nodes(one: &[NodeId], other: &[NodeId]) -> bool {
 }
 
 /// How many of these nodes are a majority.
-fn majority_of(nodes: &[NodeId], bug: Bug) -> usize {
-    planted!(nodes.len() / 2 + 1, bug, QuorumIsHalf => nodes.len().div_ceil(2))
+fn majority_of(nodes: &[NodeId]) -> usize {
+    nodes.len() / 2 + 1
 }
 
 /// The configurations in the log, newest last. The first one was in force before the log held.
@@ -246,7 +241,7 @@ mod tests {
             ..Config::default()
         };
         let check = |yes: &[u32], expected: bool| {
-            assert_eq!(config.quorum(Bug::None, |node| yes.contains(&node.0)), expected, "{yes:?}");
+            assert_eq!(config.quorum(|node| yes.contains(&node.0)), expected, "{yes:?}");
         };
         check(&[1, 2], false);
         check(&[1, 3, 4], true);
@@ -254,8 +249,8 @@ mod tests {
         check(&[1, 2, 4, 5], true);
         check(&[6, 1, 4], false);
         let reached = |node: NodeId| Index([0, 9, 4, 7, 2, 3, 100][node.0 as usize]);
-        assert_eq!(config.agreed(Bug::None, reached), Index(3));
-        assert_eq!(Config::of(&nodes(&[1, 2])).agreed(Bug::None, reached), Index(4));
+        assert_eq!(config.agreed(reached), Index(3));
+        assert_eq!(Config::of(&nodes(&[1, 2])).agreed(reached), Index(4));
         assert_eq!(config.members(), nodes(&[1, 2, 3, 4, 5, 6]));
     }
 
@@ -267,7 +262,7 @@ mod tests {
             for set in 0_u32..1 << count {
                 let holds = |node: NodeId| set >> (node.0 - 1) & 1 == 1;
                 let one = NodeId(1);
-                let met = !config.quorum(Bug::None, |node| node == one || !holds(node));
+                let met = !config.quorum(|node| node == one || !holds(node));
                 assert_eq!(config.quorum_beside(one, holds), met, "{set:b} of {count}");
             }
         }

@@ -66,15 +66,6 @@ impl Clock {
         self.ppm = ppm;
     }
 
-    /// Takes a span out of the monotonic clock. Some clocks omit the time during which their
-    /// machine is suspended.
-    pub fn leave_out(&mut self, now: Time, span: Time) {
-        let shown = self.mono_at(now);
-        self.mono = shown.saturating_sub(span);
-        self.since = now;
-        self.step_to(self.wall_zero + ((shown - self.mono) / MS) as i64);
-    }
-
     /// Moves the wall clock forward or back.
     pub fn step(&mut self, milliseconds: i64) {
         self.step_to(self.wall_zero + milliseconds);
@@ -178,15 +169,6 @@ mod tests {
         assert_eq!(clock.read(10 * SECOND).wall.0, EPOCH_MS - 2_750);
         clock.correct(10 * SECOND, 0);
         assert_eq!(clock.read(10 * SECOND).wall.0, EPOCH_MS + 10_000);
-    }
-
-    #[test]
-    fn a_clock_may_leave_out_the_time_of_a_sleep() {
-        let mut clock = Clock::new(0, SECOND, 250, 0);
-        let before = clock.read(9 * SECOND);
-        clock.leave_out(9 * SECOND, 5 * SECOND);
-        let after = clock.read(9 * SECOND);
-        assert_eq!((before.mono.0 - after.mono.0, before.wall), (5 * SECOND, after.wall));
     }
 
     #[test]

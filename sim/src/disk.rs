@@ -255,15 +255,12 @@ impl Disk {
         }
     }
 
-    /// A process opens the disk. It syncs the directory and, unless it trusts the page cache, drops
-    /// it.
-    pub fn open(&mut self, trusts_cache: bool) {
+    /// A process opens the disk. It syncs the directory, and drops the page cache.
+    pub fn open(&mut self) {
         self.removed.clear();
         for file in &mut self.files {
             file.named = true;
-            if !trusts_cache {
-                file.cached = None;
-            }
+            file.cached = None;
         }
     }
 

@@ -1,4 +1,4 @@
-//! `driftless-sim`: plays seeds and scenarios, and hunts planted bugs, from the command line.
+//! `driftless-sim`: plays seeds and scenarios from the command line.
 #![allow(
     clippy::cast_possible_wrap,
     clippy::cast_sign_loss,
@@ -20,11 +20,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use driftless_core::config::Bug;
-use driftless_sim::check::planted::Planted;
 use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
-use driftless_sim::planted::flaws;
 use driftless_sim::queue::SECOND;
 use driftless_sim::recording::is_recording;
 use driftless_sim::run::{Outcome, run_traced};
@@ -32,7 +29,7 @@ use driftless_sim::settings::{self, Setting};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use shrink_command::{Refresh, Shrink};
+use shrink_command::Shrink;
 use small_command::Small;
 use starts_command::Starts;
 use swarm_command::Swarm;
@@ -52,6 +49,9 @@ pub(crate) use say;
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// Plays with this planted bug. Only the simulator of `sim/mutants.py play` has them.
+    #[arg(long, global = true, value_name = "NAME")]
+    bug: Option<String>,
 }
 
 #[derive(Subcommand, Debug)]
@@ -63,9 +63,6 @@ enum Command {
         seed: u64,
         #[command(flatten)]
         changes: Changes,
-        /// Plays it with this planted bug.
-        #[arg(long)]
-        bug: Option<String>,
         /// Prints the trace: what changed, in virtual milliseconds.
         #[arg(long)]
         trace: bool,
@@ -85,28 +82,14 @@ enum Command {
         /// The scenario, a file of `scenarios/`. Or directories of `driftless serve --record`.
         #[arg(required = true, value_name = "PATH")]
         paths: Vec<PathBuf>,
-        /// Plays the scenario with this planted bug.
+        /// Plays the scenario with this seed instead of its own.
         #[arg(long)]
-        bug: Option<String>,
+        seed: Option<u64>,
         #[command(flatten)]
         view: View,
     },
     /// Writes a short scenario that fails in the same way as a seed.
     Shrink(Shrink),
-    /// Brings `sim/planted.txt` up to date: a scenario or a seed that shows each planted bug.
-    RefreshPlanted(Refresh),
-    /// Looks for each planted bug and prints the first seed that finds it.
-    Planted {
-        /// Only this bug.
-        #[arg(long)]
-        only: Option<String>,
-        /// The most seeds for each bug.
-        #[arg(long, default_value_t = 20_000)]
-        seeds: u64,
-        /// Threads; by default one for each processor.
-        #[arg(long)]
-        jobs: Option<usize>,
-    },
     /// Measures one part of the core. Fails on counts; times only inform.
     #[command(subcommand)]
     Experiment(Experiment),
@@ -197,75 +180,51 @@ fn fault_name(text: &str) -> Result<Fault, String> {
 
 fn main() -> ExitCode {
     memory::keep_freed();
-    let arguments = Arguments::parse();
-    let result = match arguments.command {
-        Command::Run { seed, changes, bug, trace, view } => {
-            one(seed, &changes, bug.as_deref(), trace, &view)
-        }
+    let Arguments { command, bug } = Arguments::parse();
+    let planted = bug.as_deref().map_or(Ok(()), planted::plant);
+    planted.and_then(|()| carry_out(command)).unwrap_or_else(|what| {
+        eprintln!("driftless-sim: {what}");
+        ExitCode::from(2)
+    })
+}
+
+fn carry_out(command: Command) -> Result<ExitCode, String> {
+    match command {
+        Command::Run { seed, changes, trace, view } => one(seed, &changes, trace, &view),
         Command::Swarm(swarm) => Ok(swarm.run()),
-        Command::Small(small) => small.run(),
-        Command::UnfairDisks(stories) => stories.run(),
-        Command::Starts(starts) => starts.run(),
-        Command::Replay { paths, bug, view } => match paths.as_slice() {
-            [file] if !is_recording(file) => replay(file, bug.as_deref(), &view),
-            _ if bug.is_some() => Err("--bug needs one scenario".into()),
+        Command::Small(small) => Ok(small.run()),
+        Command::UnfairDisks(stories) => Ok(stories.run()),
+        Command::Starts(starts) => Ok(starts.run()),
+        Command::Replay { paths, seed, view } => match paths.as_slice() {
+            [file] if !is_recording(file) => replay(file, seed, &view),
+            _ if planted::chosen().is_some() => Err("--bug needs one scenario".into()),
+            _ if seed.is_some() => Err("--seed needs one scenario".into()),
             _ if paths.iter().any(|it| it.extension().is_some_and(|it| it == "scn")) => {
                 Err("replay takes one scenario at a time".into())
             }
             _ => replay_command::recordings(&paths, &view),
         },
         Command::Shrink(shrink) => shrink.run(),
-        Command::RefreshPlanted(refresh) => refresh.run(),
-        Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
         Command::Experiment(Experiment::Scale { nodes, partitions }) => {
             Ok(scale(&nodes, partitions))
         }
         Command::Experiment(Experiment::Trips) => Ok(trips()),
-    };
-    match result {
-        Ok(code) => code,
-        Err(what) => {
-            eprintln!("driftless-sim: {what}");
-            ExitCode::from(2)
-        }
     }
 }
 
-fn one(
-    seed: u64,
-    changes: &Changes,
-    bug: Option<&str>,
-    prints: bool,
-    view: &View,
-) -> Result<ExitCode, String> {
-    let mut options = changes.world(seed);
-    if let Some(name) = bug {
-        options.bug = bug_named(name)?;
-    }
+fn one(seed: u64, changes: &Changes, prints: bool, view: &View) -> Result<ExitCode, String> {
+    let options = changes.world(seed);
     let settings = settings::changed(&options);
     print_settings(&settings);
     let (outcome, trace) = run_traced(options, view.trace(prints));
     view.print(&trace, prints);
     print_counts(seed, &outcome);
-    let with = bug.map(|name| format!(" --bug {name}")).unwrap_or_default();
+    let with = planted::chosen().map(|name| format!(" --bug {name}")).unwrap_or_default();
     view.draw(&trace, &format!("run --seed {seed}{}{with}", changes.words()), &pairs(settings))?;
     let Some(finding) = outcome.failed else { return Ok(ExitCode::SUCCESS) };
     say!("VIOLATION {}: {}", finding.checker, finding.what);
     Ok(ExitCode::FAILURE)
-}
-
-/// The bug for the options of a run. A [`flaws::Witness`] is planted in this thread instead.
-fn bug_named(name: &str) -> Result<Bug, String> {
-    if let Some(witness) = flaws::select(Some(name)).pop() {
-        flaws::plant(witness.flaw);
-        return Ok(Bug::None);
-    }
-    Ok(planted::select(Some(name)).first().ok_or_else(|| unknown_bug(name))?.bug)
-}
-
-fn unknown_bug(name: &str) -> String {
-    format!("unknown bug `{name}`; see sim/planted.txt and sim/src/planted/flaws.rs")
 }
 
 /// Prints settings as the first line of a scenario would have them, in lines of 100 columns.
@@ -376,13 +335,13 @@ fn progress(length: u64, what: &str) -> ProgressBar {
     bar
 }
 
-fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, String> {
+fn replay(file: &PathBuf, seed: Option<u64>, view: &View) -> Result<ExitCode, String> {
     let text =
         std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    let text = seed.map(|seed| scenario::reseeded(&text, seed)).unwrap_or(text);
     let in_file = |error| format!("{}: {error}", file.display());
     let settings = scenario::settings_of(&text).map_err(in_file)?;
-    let bug = bug.map(bug_named).transpose()?;
-    let (report, trace) = scenario::replay_traced(&text, bug, view.trace(true)).map_err(in_file)?;
+    let (report, trace) = scenario::replay_traced(&text, view.trace(true)).map_err(in_file)?;
     view.print(&trace, true);
     say!("hash {:016x}", report.hash);
     view.draw(&trace, &file.display().to_string(), &pairs(settings))?;
@@ -392,43 +351,4 @@ fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, St
     };
     say!("FAILED {what}");
     Ok(ExitCode::FAILURE)
-}
-
-fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode, String> {
-    let bugs = planted::select(only);
-    let witnesses = flaws::select(only);
-    if bugs.is_empty() && witnesses.is_empty() {
-        return Err("unknown bug; `planted` without `--only` lists and plays all".into());
-    }
-    say!("{:<26} {:>8}  checker", "bug", "seed");
-    let mut missed = 0;
-    for witness in witnesses {
-        let name = format!("{:?}", witness.flaw);
-        let problem = witness.check().err();
-        say!("{name:<26} {:>8}  {}", "-", problem.as_deref().unwrap_or(witness.finder));
-        missed += u32::from(problem.is_some());
-    }
-    for Planted { bug, finders, scenario, .. } in bugs {
-        let name = format!("{bug:?}");
-        if let Some(scenario) = scenario {
-            let problem = planted::check_scenario(bug, scenario).err();
-            say!("{name:<26} {:>8}  {}", "-", problem.as_deref().unwrap_or("its scenario fails"));
-            missed += u32::from(problem.is_some());
-            continue;
-        }
-        let bar = progress(seeds, &name);
-        let sum = planted::hunt(bug, 0..seeds, threads(jobs), &|_| bar.inc(1));
-        bar.finish_and_clear();
-        if let Some((seed, finding)) = sum.failed {
-            let expected = finders.contains(&finding.checker.as_str());
-            let note = if expected { "" } else { "  (an unexpected checker)" };
-            say!("{name:<26} {seed:>8}  {}{note}", finding.checker);
-            missed += u32::from(!expected);
-        } else {
-            say!("{name:<26} {:>8}  not found in {seeds} seeds", "-");
-            missed += 1;
-        }
-        io::stdout().flush().map_err(|error| error.to_string())?;
-    }
-    Ok(if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

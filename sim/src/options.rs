@@ -2,7 +2,7 @@
 
 use driftless_core::NodeId;
 use driftless_core::cluster::GossipTiming;
-use driftless_core::config::{Bug, Fsync, Limits, Reads, Timing};
+use driftless_core::config::{Fsync, Limits, Reads, Timing};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::{Ack, Member, NodeRole};
 use driftless_core::room::Policy;
@@ -51,8 +51,6 @@ pub struct Options {
     pub older_node: bool,
     /// Whether old messages arrive again after elections, restarts and changes of the ring.
     pub echoes: bool,
-    /// The planted bug.
-    pub bug: Bug,
     /// How links behave all the time.
     pub network: NetworkSettings,
     /// How disks behave all the time.
@@ -354,7 +352,6 @@ impl Options {
             few_peers: false,
             older_node: false,
             echoes: false,
-            bug: Bug::None,
             network: NetworkSettings::default(),
             disk: DiskSettings {
                 latency: MS,

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
-use crate::check::planted::ASSERTION;
+use crate::check::names::ASSERTION;
 use crate::options::Options;
 use crate::queue::Time;
 use crate::trace::Trace;

@@ -6,7 +6,8 @@ use std::ops::Range;
 use std::process::ExitCode;
 
 use cpu_time::ProcessTime;
-use driftless_sim::small::{Failure, Planted, SmallWorld};
+use driftless_sim::planted;
+use driftless_sim::small::{Failure, SmallWorld};
 
 use crate::swarm_command::seed_range;
 use crate::{say, threads};
@@ -18,9 +19,6 @@ pub(crate) struct Small {
     /// The seeds, such as 0..1000.
     #[arg(long, value_parser = seed_range, default_value = "0..10000")]
     seeds: Range<u64>,
-    /// Plays them with this planted bug.
-    #[arg(long)]
-    bug: Option<String>,
     /// Prints the steps of the first seed, also if it passes.
     #[arg(long, conflicts_with = "brief")]
     trace: bool,
@@ -33,32 +31,27 @@ pub(crate) struct Small {
 }
 
 impl Small {
-    pub(crate) fn run(self) -> Result<ExitCode, String> {
-        let Self { world, seeds, bug, .. } = &self;
-        let planted = match bug {
-            Some(name) => Planted::named(name).ok_or_else(|| crate::unknown_bug(name))?,
-            None => Planted::NONE,
-        };
+    pub(crate) fn run(self) -> ExitCode {
+        let Self { world, seeds, .. } = &self;
         let begun = ProcessTime::now();
-        let failure = world.search(seeds.clone(), planted, threads(self.jobs.map(usize::from)));
+        let failure = world.search(seeds.clone(), threads(self.jobs.map(usize::from)));
         let seconds = begun.elapsed().as_secs_f64();
         let Some(Failure { seed, finding, .. }) = failure else {
             if self.trace {
-                say!("{}", world.story(seeds.start, planted));
+                say!("{}", world.story(seeds.start));
             }
             say!("{} seeds, no violation, {seconds:.1} CPU s", seeds.end - seeds.start);
-            if bug.is_some() {
+            if planted::chosen().is_some() {
                 say!("this world may not run the code of that bug, or may need more seeds");
             }
-            return Ok(ExitCode::SUCCESS);
+            return ExitCode::SUCCESS;
         };
         if self.brief {
             say!("VIOLATION {}: {}", finding.checker, finding.what);
         } else {
-            say!("{}", world.story(seed, planted));
+            say!("{}", world.story(seed));
         }
-        let bug = bug.as_ref().map(|name| format!(" --bug {name}")).unwrap_or_default();
-        say!("found after {seconds:.1} CPU s:\n{}{bug}", world.reproduce(seed));
-        Ok(ExitCode::FAILURE)
+        say!("found after {seconds:.1} CPU s:\n{}", world.reproduce(seed));
+        ExitCode::FAILURE
     }
 }

@@ -6,17 +6,14 @@ use std::process::ExitCode;
 
 use driftless_sim::starts;
 
+use crate::say;
 use crate::swarm_command::seed_range;
-use crate::{bug_named, say};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Starts {
     /// The seeds, such as 0..1000.
     #[arg(long, value_parser = seed_range, default_value = "0..10000")]
     seeds: Range<u64>,
-    /// Plays them with this planted bug.
-    #[arg(long)]
-    bug: Option<String>,
     /// Prints what has happened in each seed, in virtual milliseconds.
     #[arg(long)]
     trace: bool,
@@ -26,9 +23,7 @@ pub(crate) struct Starts {
 }
 
 impl Starts {
-    pub(crate) fn run(self) -> Result<ExitCode, String> {
-        self.bug.as_deref().map(bug_named).transpose()?;
-        let bug = self.bug.map(|name| format!(" --bug {name}")).unwrap_or_default();
+    pub(crate) fn run(self) -> ExitCode {
         let mut failed = 0;
         for seed in self.seeds.clone() {
             let outcome = starts::play(seed);
@@ -37,17 +32,17 @@ impl Starts {
             }
             let Some(finding) = outcome.failed else { continue };
             say!("VIOLATION {}: {}", finding.checker, finding.what);
-            say!("{}{bug}", starts::reproduce(seed));
+            say!("{}", starts::reproduce(seed));
             if !self.keep_going {
-                return Ok(ExitCode::FAILURE);
+                return ExitCode::FAILURE;
             }
             failed += 1;
         }
         if failed > 0 {
             say!("{} seeds, {failed} with a violation", self.seeds.count());
-            return Ok(ExitCode::FAILURE);
+            return ExitCode::FAILURE;
         }
         say!("{} seeds, no violation", self.seeds.count());
-        Ok(ExitCode::SUCCESS)
+        ExitCode::SUCCESS
     }
 }

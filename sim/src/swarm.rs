@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use cpu_time::ProcessTime;
 
 use crate::check::Searched;
-use crate::check::planted::ASSERTION;
+use crate::check::names::ASSERTION;
 use crate::coverage::Coverage;
 use crate::options::Options;
 use crate::rows::RowCounts;

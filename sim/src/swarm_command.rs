@@ -11,13 +11,14 @@ use std::sync::mpsc;
 use driftless_sim::coverage::{Coverage, Situation};
 use driftless_sim::meetings::{ENOUGH_SEEDS, Feature};
 use driftless_sim::options::Options;
+use driftless_sim::planted;
 use driftless_sim::queue::SECOND;
 use driftless_sim::rows;
 use driftless_sim::run::Finding;
 use driftless_sim::swarm::{Cause, Summary, causes, swarm_until, usage};
 use serde_json::{Map, Value, json};
 
-use crate::{Changes, bug_named, progress, say, threads};
+use crate::{Changes, progress, say, threads};
 
 /// The most operations, in percent, for which the search for a linearization may run out of steps.
 const MOST_GIVEN_UP: f64 = 1.0;
@@ -39,9 +40,6 @@ pub(crate) struct Swarm {
     /// Goes on after a violation, prints each one to standard error, and sums them up by cause.
     #[arg(long)]
     keep_going: bool,
-    /// Plays them with this planted bug.
-    #[arg(long, value_parser = |name: &str| bug_named(name).map(|_| name.to_owned()))]
-    bug: Option<String>,
     /// Threads; by default one for each processor.
     #[arg(long)]
     jobs: Option<usize>,
@@ -143,7 +141,7 @@ impl Swarm {
     /// The configuration of a seed, if it is to be played.
     fn draw(&self, seed: u64) -> Option<Options> {
         let is_own = self.shard.is_none_or(|Shard { number, of }| seed % of == number - 1);
-        is_own.then(|| self.world(seed)).filter(|options| {
+        is_own.then(|| self.changes.world(seed)).filter(|options| {
             (!self.full_nodes || options.pressure.is_some())
                 && (!self.slow_links || options.has_slow_links())
                 && (!self.eventual || options.workload.eventual.is_some())
@@ -158,15 +156,6 @@ impl Swarm {
                 && (!self.lost_writes || options.may_lose_writes())
                 && (!self.scripts || options.workload.scripts > 0)
         })
-    }
-
-    /// Some bugs are planted in a thread, so the thread that plays the seed must call this.
-    fn world(&self, seed: u64) -> Options {
-        let mut options = self.changes.world(seed);
-        if let Some(name) = &self.bug {
-            options.bug = bug_named(name).expect("the argument was checked");
-        }
-        options
     }
 
     /// `Err` says why the swarm fails.
@@ -219,9 +208,7 @@ impl Swarm {
     }
 
     fn reproduce(&self, seed: u64) -> String {
-        let changes = self.changes.words();
-        let bug = self.bug.as_ref().map(|name| format!(" --bug {name}")).unwrap_or_default();
-        format!("cargo run --release -p driftless-sim -- run --seed {seed} --trace{changes}{bug}")
+        planted::command(&format!("run --seed {seed} --trace{}", self.changes.words()))
     }
 
     fn print_cause(&self, Cause { seeds, finding, .. }: &Cause) {

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use driftless_core::config::Bug;
 use driftless_core::rng::{Chance, Seed};
 
 use crate::disk::Damage;
@@ -23,7 +22,7 @@ const KEYS: u64 = 64;
 
 /// Plays the story of a seed. Returns its violation or unmet expectation.
 pub fn play(seed: u64) -> Option<Finding> {
-    scenario::finding(&story(seed), Bug::None).expect("a story has only valid lines")
+    scenario::finding(&story(seed)).expect("a story has only valid lines")
 }
 
 /// The scenario of a seed.

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use driftless_core::bytes::{Reader, put_u32};
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
 use driftless_core::command::{self, Applying};
-use driftless_core::config::{Bug, EngineConfig};
+use driftless_core::config::EngineConfig;
 use driftless_core::engine::describe_frames;
 use driftless_core::outputs::DiskBatch;
 use driftless_core::placement::{KeyspaceSet, Partitioning, Placement, Site};
@@ -283,7 +283,6 @@ fn member(node: u32) -> (Cluster, ClusterOutputs, Now) {
         seeds: vec![address_of(1), address_of(2)],
         incarnation: 5,
         timing: GossipTiming::default(),
-        bug: Bug::None,
     };
     let cluster = Cluster::new(config, Seed::from_number(u64::from(node)));
     (cluster, ClusterOutputs::default(), Now { mono: Instant(1), wall: WALL })
@@ -314,7 +313,7 @@ fn recover_with(kind: fn(&FileId) -> bool, bytes: &[u8]) {
     files.insert(first, bytes.to_vec());
     let listing: Vec<(FileId, u64)> =
         files.iter().map(|(&file, content)| (file, content.len() as u64)).collect();
-    let mut recovery = WalRecovery::new(identity(), SEGMENT_BYTES, &listing, Bug::None);
+    let mut recovery = WalRecovery::new(identity(), SEGMENT_BYTES, &listing);
     while let Some(file) = recovery.wants() {
         if recovery.feed(files.get(&file).map(Vec::as_slice).into()).is_err() {
             return;
@@ -343,7 +342,7 @@ fn identity() -> Identity {
 
 /// A log on an empty disk.
 fn new_wal() -> Wal {
-    WalRecovery::new(identity(), SEGMENT_BYTES, &[], Bug::None).finish(Beginning::default()).1
+    WalRecovery::new(identity(), SEGMENT_BYTES, &[]).finish(Beginning::default()).1
 }
 
 /// The files of a short run: votes, entries, and one snapshot.
@@ -436,7 +435,6 @@ pub fn ops(bytes: &[u8]) {
             version: Version(version << 16),
             steps: usize::MAX,
             visited: &Cell::new(0),
-            bug: Bug::None,
         };
         let places = &mut ArgsBuffer::default();
         command::apply(op, applying, &mut store, places, &mut Reply::nowhere())

@@ -39,8 +39,10 @@ struct Measured {
 }
 
 fn main() {
-    if cfg!(feature = "planted") {
-        eprintln!("planted bugs are compiled in: measure with `cargo bench -p driftless-core`");
+    if cfg!(feature = "simulation") {
+        eprintln!(
+            "the simulator's probes are compiled in: measure with `cargo bench -p driftless-core`"
+        );
         // `cargo test --all-targets` starts benchmarks too, and wants no figures.
         std::process::exit(i32::from(!cfg!(debug_assertions)));
     }

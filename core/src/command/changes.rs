@@ -12,7 +12,6 @@ use crate::command::scope::Scope;
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{Argument, Spec};
 use crate::command::texts;
-use crate::config::planted;
 use crate::ids::Keyspace;
 use crate::resp::{Args, Proto, Reply};
 use crate::store::{Change, ChangeKind, Version};
@@ -117,7 +116,7 @@ fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
     for change in later {
         let full = count >= options.count || encoded.len() >= BYTES.min(room + 1);
         let whole = change.version != last;
-        if full && planted!(whole, view.reading.bug, WriteToldInPart => true) {
+        if full && whole {
             next = last;
             break;
         }

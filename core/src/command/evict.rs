@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u64};
 use crate::command::operation::EVICT;
 use crate::command::run::Applying;
-use crate::config::planted;
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::{Store, Version};
 
@@ -50,7 +49,7 @@ pub(super) fn apply(
         let named = present == Some(version);
         let is_frozen =
             store.is_sealed() || store.locks().is_some_and(|it| it.keys.covers(key.name));
-        if planted!(named, applying.bug, EvictedByName => present.is_some()) && !is_frozen {
+        if named && !is_frozen {
             store.evict(key, applying.version);
             evicted += 1;
         }

@@ -13,7 +13,6 @@ use crate::command::spec::category::HASH;
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, CHANGE, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
 use crate::command::texts;
-use crate::config::planted;
 use crate::resp::{Args, Proto, Reply};
 use crate::store::{Edit, Field, Items, Type};
 use crate::time::WallTime;
@@ -212,17 +211,14 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>) -> Result<i64, Stop<'a>> {
     }
     let mut keys = apply.keys()?;
     let now = keys.now();
-    let bug = keys.applying.bug;
     let added = keys.edit(args.at(1), Type::Hash, |hash| {
         let mut added = 0;
         let mut item = hash.buffer();
         for at in (2..args.len()).step_by(2) {
             let name = args.at(at);
             let value = args.at(at + 1);
-            let old = || find(hash, name, now)?.expires_at;
-            let expires_at = planted!(None, bug, FieldDeadlineStays => old());
             item.clear();
-            Field { name, value, expires_at }.put(&mut item);
+            Field { name, value, expires_at: None }.put(&mut item);
             hash.put_if(&item, |old| {
                 // A field that has ended does not count.
                 added += i64::from(old.is_none_or(|old| Field::of(old).has_ended(now)));

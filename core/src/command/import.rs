@@ -16,7 +16,6 @@ use crate::command::numbers::parse_integer;
 use crate::command::run::{Apply, Done, Keys, Stop};
 use crate::command::scripts::clear_scripts;
 use crate::command::table::CommandId;
-use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
@@ -111,13 +110,11 @@ impl Progress {
         (shift, records): (i64, &[u8]),
         keys: &mut Keys<'_>,
     ) -> Result<Imported, Malformed> {
-        let bug = keys.applying.bug;
-        if planted!(import.since <= self.complete, bug, LateImportApplied => false) {
+        if import.since <= self.complete {
             return Ok(Imported::Done);
         }
         if import.attempt > self.attempt && import.number == 0 {
-            let sweep = planted!((Keyspace(0), 0), bug, EarlierImportsStay => self.sweep);
-            *self = Self { attempt: import.attempt, next: 0, sweep, ..*self };
+            *self = Self { attempt: import.attempt, next: 0, sweep: (Keyspace(0), 0), ..*self };
         }
         if import.attempt != self.attempt || import.number > self.next {
             return Ok(Imported::Refused);

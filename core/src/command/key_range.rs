@@ -114,10 +114,6 @@ impl RangeQuery {
         self.page.limit
     }
 
-    pub(crate) fn is_full(&self) -> bool {
-        self.page.end().is_some()
-    }
-
     /// The bytes of the names in its page.
     pub(crate) fn page_bytes(&self) -> usize {
         self.page.bytes

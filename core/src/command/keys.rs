@@ -10,7 +10,6 @@ use crate::command::spec::category::{DANGEROUS, KEYSPACE};
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Spec};
 use crate::command::texts;
-use crate::config::planted;
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::resp::{Args, Reply};
 use crate::store::EventClass;
@@ -170,7 +169,6 @@ pub(super) fn duplicate(from: Key<'_>, to: Key<'_>, keys: &mut Keys<'_>) {
         keys.note_creation(to, true);
     }
     let deadline = keys.store.get(from).expect("the key was found before").expires_at;
-    let deadline = planted!(deadline, keys.applying.bug, CopyForgetsDeadline => None);
     keys.store.duplicate(from, to, deadline, keys.applying.version);
 }
 
@@ -212,8 +210,7 @@ fn exists<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 fn flushall<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     check_flush(args)?;
     let mut keys = apply.keys()?;
-    let only = planted!(None, keys.applying.bug, FlushMissesKeyspace => Some(Keyspace(0)));
-    keys.flush(only);
+    keys.flush(None);
     reply.ok();
     Ok(())
 }

@@ -22,7 +22,6 @@ use crate::command::scripts::Rerun;
 use crate::command::search::{FT_SEARCH, index_of_step, is_slow_step};
 use crate::command::spec::Spec;
 use crate::command::transaction::{Queued, Transaction};
-use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
 use crate::outputs::Pool;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -93,8 +92,8 @@ const STOPPED: &str = "the write was read before it stopped";
 /// The state of the partition that the command sees, besides its keys.
 #[derive(Clone, Copy, Debug)]
 enum State {
-    Read { log: WallTime, clock: WallTime, chance: u64, bug: Bug },
-    Write { now: WallTime, version: Version, budget: usize, room: Grant, bug: Bug },
+    Read { log: WallTime, clock: WallTime, chance: u64 },
+    Write { now: WallTime, version: Version, budget: usize, room: Grant },
 }
 
 /// The result of a [`LongCommand`].
@@ -144,8 +143,8 @@ impl LongCommand {
         reading: Reading<'_>,
         store: &Store,
     ) -> Self {
-        let Reading { log, clock, chance, bug, .. } = reading;
-        let state = State::Read { log, clock, chance, bug };
+        let Reading { log, clock, chance, .. } = reading;
+        let state = State::Read { log, clock, chance };
         let bytes = args.encoded();
         Self::new(spec, keyspace, proto, OwnedArgs::Read(bytes), state, store)
     }
@@ -181,12 +180,12 @@ impl LongCommand {
     pub(super) fn script_twin(
         op: &[u8],
         proto: Proto,
-        Applying { now, version, bug, .. }: Applying<'_>,
+        Applying { now, version, .. }: Applying<'_>,
         store: Store,
         rerun: Rerun,
     ) -> Self {
         let command @ Command { spec, keyspace, budget, .. } = command_of(op).expect(STOPPED);
-        let state = State::Write { now, version, budget, room: command.room(&store), bug };
+        let state = State::Write { now, version, budget, room: command.room(&store) };
         let args = OwnedArgs::Write { batch: op.to_vec(), operation: 0..op.len() };
         let most = usize::MAX;
         let rerun = Some(rerun.into());
@@ -198,12 +197,12 @@ impl LongCommand {
         batch: Vec<u8>,
         operation: Range<usize>,
         proto: Proto,
-        Applying { now, version, bug, .. }: Applying<'_>,
+        Applying { now, version, .. }: Applying<'_>,
         store: &Store,
     ) -> Self {
         let command @ Command { spec, keyspace, budget, .. } =
             command_of(&batch[operation.clone()]).expect(STOPPED);
-        let state = State::Write { now, version, budget, room: command.room(store), bug };
+        let state = State::Write { now, version, budget, room: command.room(store) };
         Self::new(spec, keyspace, proto, OwnedArgs::Write { batch, operation }, state, store)
     }
 
@@ -322,12 +321,12 @@ impl LongCommand {
 
     /// Runs a twin, and drops its keys. `None` if its scripts have not repeated their reply.
     pub(crate) fn into_reply(self) -> Option<Vec<u8>> {
-        let (Some(rerun), OwnedArgs::Write { batch, .. }, State::Write { now, version, bug, .. }) =
+        let (Some(rerun), OwnedArgs::Write { batch, .. }, State::Write { now, version, .. }) =
             (&self.rerun, &self.args, self.state)
         else {
             return self.run().reply;
         };
-        let applying = Applying { now, version, steps: usize::MAX, visited: &Cell::new(0), bug };
+        let applying = Applying { now, version, steps: usize::MAX, visited: &Cell::new(0) };
         rerun.run(batch, applying, self.store, (self.proto, self.most))
     }
 
@@ -368,14 +367,14 @@ impl LongCommand {
         let visited = &Cell::new(0);
         let reply = &mut Reply::new(&mut bytes, proto).within(most);
         let outcome = match state {
-            State::Read { log, clock, chance, bug } => {
+            State::Read { log, clock, chance } => {
                 let steps = usize::MAX;
-                let reading = Reading { log, clock, chance, found: &found, steps, bug };
+                let reading = Reading { log, clock, chance, found: &found, steps };
                 command.read(command.source(&store), (reading, skew), reply)
             }
-            State::Write { now, version, budget, room, bug } => {
+            State::Write { now, version, budget, room } => {
                 let steps = usize::MAX;
-                let applying = Applying { now, version, steps, visited, bug };
+                let applying = Applying { now, version, steps, visited };
                 let store = &mut store;
                 let budget = &Budget::of_write(spec, budget, room);
                 match command.write(store, (applying, budget), None, reply) {

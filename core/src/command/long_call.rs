@@ -21,7 +21,6 @@ use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
 use crate::command::spec::Spec;
 use crate::command::transaction::Queued;
-use crate::config::Bug;
 use crate::effort;
 use crate::ids::Keyspace;
 use crate::resp::{Args, ArgsBuffer, Bound, Reply};
@@ -115,8 +114,8 @@ impl Detour {
                 return counted;
             }
         }
-        let Reading { log, clock, chance, found, bug, .. } = reading;
-        let state = State::Read { log, clock, chance, found: found.clone(), bug };
+        let Reading { log, clock, chance, found, .. } = reading;
+        let state = State::Read { log, clock, chance, found: found.clone() };
         self.leave(command, state, store, reply)
     }
 
@@ -128,7 +127,7 @@ impl Detour {
         (applying, budget): (Applying<'_>, &Budget),
         reply: &mut Reply<'_>,
     ) -> Counted {
-        let Applying { now, version, bug, .. } = applying;
+        let Applying { now, version, .. } = applying;
         match core::mem::take(&mut self.stage) {
             Stage::None => {}
             Stage::Back(call) => return call.end_write(command, store, budget, reply),
@@ -147,7 +146,7 @@ impl Detour {
             let swap = begin_swap(&command.args, store, budget)?;
             return self.swap(command, swap.into(), store, version, reply);
         }
-        self.leave(command, State::Write { now, version, budget: before, bug }, store, reply)
+        self.leave(command, State::Write { now, version, budget: before }, store, reply)
     }
 
     /// Whether the rest of the turn suffices for what a command does not declare.
@@ -206,8 +205,8 @@ pub(crate) struct LongCall {
 /// What a call sees and counts, besides its keys.
 #[derive(Debug)]
 enum State {
-    Read { log: WallTime, clock: WallTime, chance: u64, found: Cell<Found>, bug: Bug },
-    Write { now: WallTime, version: Version, budget: Budget, bug: Bug },
+    Read { log: WallTime, clock: WallTime, chance: u64, found: Cell<Found> },
+    Write { now: WallTime, version: Version, budget: Budget },
 }
 
 impl LongCall {
@@ -237,12 +236,12 @@ impl LongCall {
         let command = &Queued { spec, keyspace, args: buffer.decode(&self.args).expect(ENCODED) };
         let reply = &mut self.bound.resume(&mut self.reply);
         let counted = match self.state {
-            State::Read { log, clock, chance, ref found, bug } => {
-                let reading = Reading { log, clock, chance, found, steps, bug };
+            State::Read { log, clock, chance, ref found } => {
+                let reading = Reading { log, clock, chance, found, steps };
                 count_read(command, command.source(part), (reading, part.skew()), reply)
             }
-            State::Write { now, version, ref budget, bug } => {
-                let applying = Applying { now, version, steps, visited: &Cell::new(0), bug };
+            State::Write { now, version, ref budget } => {
+                let applying = Applying { now, version, steps, visited: &Cell::new(0) };
                 count_write(command, part, (applying, budget), reply)
             }
         };

@@ -51,7 +51,6 @@ mod named_keys;
 mod notes;
 mod numbers;
 mod operation;
-mod planted;
 mod quota;
 mod reading_transaction;
 mod restore;
@@ -133,9 +132,8 @@ pub(crate) use operation::{
     changes_indexes, consulted, encode_offset, encode_trace_removals, offset_in,
 };
 pub(crate) use operation::{
-    encode_retention, first_key, is_seal, is_transaction, names_its_keys, words_of, written_in,
+    encode_retention, first_key, is_seal, names_its_keys, words_of, written_in,
 };
-pub use planted::{half_of, spoil};
 pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
 pub(crate) use restore::{needs_module, restoring_modules};

@@ -40,7 +40,6 @@ use crate::command::spec::access::RO;
 use crate::command::spec::{Spec, flag};
 use crate::command::table;
 use crate::command::transaction::{Queued, Transaction};
-use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{Args, ArgsBuffer, Bounded, Reply};
@@ -334,11 +333,6 @@ pub(crate) fn is_seal(op: &[u8]) -> bool {
     matches!(Operation::take(op), Ok(Operation::Seal { sealed: true, .. }))
 }
 
-/// Whether an operation is a transaction.
-pub(crate) fn is_transaction(op: &[u8]) -> bool {
-    command_of(op).is_some_and(|command| command.spec.name == "exec")
-}
-
 /// The result of applying an operation.
 #[derive(Debug)]
 #[must_use]
@@ -409,7 +403,7 @@ fn apply_to(
     let Some(command) = Command::of(op)? else {
         return Operation::take_other(op)?.apply(applying, store, reply);
     };
-    if store.is_sealed() && planted!(true, applying.bug, WritesAfterSeal => false) {
+    if store.is_sealed() {
         reply.error(SEALED);
         return Ok(Applied::Whole(0));
     }

@@ -134,7 +134,7 @@ fn apply<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     let rings = Ring::decode(args.at(2)).into_iter().chain(stored_ring(keys.store));
     let mut ring = rings.max_by_key(Ring::epoch).ok_or(NO_RING)?;
     for change in &changes {
-        ring.apply(change, keys.applying.bug);
+        ring.apply(change);
     }
     store(&ring, &mut keys, reply);
     Ok(())

@@ -10,7 +10,6 @@ use crate::command::spec::Spec;
 use crate::command::texts;
 use crate::command::transaction::{Queued, chance_at};
 use crate::command::types::json::Fault;
-use crate::config::{Bug, planted};
 use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply, Size};
@@ -129,15 +128,13 @@ pub struct Applying<'a> {
     pub steps: usize,
     /// Counts the items that they visit.
     pub visited: &'a Cell<usize>,
-    /// The planted bug, if any.
-    pub bug: Bug,
 }
 
 impl Applying<'_> {
     /// The circumstances of the read at a place of its transaction.
     pub(super) fn reading<'f>(&self, place: usize, found: &'f Cell<Found>) -> Reading<'f> {
-        let Self { now, version, steps, bug, .. } = *self;
-        Reading { log: now, clock: now, chance: chance_at(version.0, place), found, steps, bug }
+        let Self { now, version, steps, .. } = *self;
+        Reading { log: now, clock: now, chance: chance_at(version.0, place), found, steps }
     }
 
     /// See [`Keys::afford`].
@@ -371,8 +368,6 @@ pub struct Reading<'a> {
     pub found: &'a Cell<Found>,
     /// The most items that the read may visit here.
     pub steps: usize,
-    /// The planted bug, if any.
-    pub bug: Bug,
 }
 
 /// How many keys a read has looked up.
@@ -446,8 +441,7 @@ impl<'s> View<'s> {
     /// calls it before it writes a reply.
     #[inline]
     pub(super) fn afford(&self, steps: usize) -> Result<(), Stop<'static>> {
-        let long = planted!(steps > self.reading.steps, self.reading.bug, TurnUnbounded => false);
-        if long { Err(Stop::Long) } else { Ok(()) }
+        if steps > self.reading.steps { Err(Stop::Long) } else { Ok(()) }
     }
 
     /// The value of a key, by the time of the log. Counts nothing.

@@ -13,7 +13,6 @@ use crate::command::spec::category::SET;
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
 use crate::command::texts;
-use crate::config::planted;
 use crate::resp::{Args, Reply};
 use crate::store::{Edit, EventClass, Item, Items, Type};
 
@@ -195,8 +194,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let mut keys = apply.keys()?;
     let set = keys.items(name, Type::Set)?;
     keys.afford(set.map_or(0, Items::len).min(count.unwrap_or(1)))?;
-    let pages = || set.map_or(0, Items::pages) as u64;
-    let chance = planted!(keys.chance(), keys.applying.bug, PopsByPages => pages());
+    let chance = keys.chance();
     let popped = set.map(|set| choose(set, count.unwrap_or(1), chance)).unwrap_or_default();
     keys.budget.claim_each(|| popped.iter().map(Item::as_ref))?;
     match count {

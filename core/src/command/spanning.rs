@@ -20,7 +20,7 @@ use crate::command::sort::{formed_keys, patterns};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::Queued;
-use crate::config::{Bug, EngineConfig};
+use crate::config::EngineConfig;
 use crate::ids::{Key, Keyspace};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
@@ -123,8 +123,7 @@ impl Spanning {
         let mut bytes = Vec::new();
         let args = buffer.decode(&self.args).expect("it was encoded here");
         let found = &Cell::new(Found::default());
-        let bug = Bug::None;
-        let reading = Reading { log: NEVER_LATE, clock: NEVER_LATE, chance: 0, found, steps, bug };
+        let reading = Reading { log: NEVER_LATE, clock: NEVER_LATE, chance: 0, found, steps };
         let reply = &mut Reply::new(&mut bytes, self.proto).within(self.most);
         let outcome = read(self.spec, self.keyspace, &args, reading, &self.copies, reply);
         (outcome == Outcome::Done).then_some(bytes)
@@ -163,7 +162,7 @@ impl Spanning {
             let version = Version(1);
             let steps = usize::MAX;
             let visited = &Cell::new(0);
-            let applying = Applying { now: NEVER_LATE, version, steps, visited, bug: Bug::None };
+            let applying = Applying { now: NEVER_LATE, version, steps, visited };
             let mut answer = Vec::new();
             let reply = &mut Reply::new(&mut answer, self.proto);
             let done = restore.run(0, &mut self.copies, applying, &budget, None, reply);

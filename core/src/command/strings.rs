@@ -13,7 +13,6 @@ use crate::command::spec::category::STRING;
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{ADD, Argument, CHANGE, KEY, KeySpec, Places, REPLACE, Spec, TAKE};
 use crate::command::texts;
-use crate::config::planted;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 use crate::store::{EventClass, Prefetch, TOGETHER, Text, Value, WrongType};
@@ -237,8 +236,7 @@ fn getdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
 fn getset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let mut keys = apply.keys()?;
     put_value(&keys, args.at(1), reply)?;
-    let deadline = deadline_of_new(&keys, args.at(1));
-    keys.set(args.at(1), args.at(2), deadline);
+    keys.set(args.at(1), args.at(2), None);
     Ok(())
 }
 
@@ -313,7 +311,7 @@ fn msetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     let sets = pairs.clone().all(|(name, _)| options.allows(keys.get(name).is_some()));
     while sets && let Some((name, value)) = pairs.next() {
         let old = keys.get(name).and_then(|old| old.expires_at);
-        let deadline = options.deadline(name, old, &keys);
+        let deadline = options.deadline(old, &keys);
         match deadline.filter(|_| options.end.is_some()) {
             Some(deadline) => set_after_deadline(name, value, deadline, &mut keys),
             None => keys.set(name, value, deadline),
@@ -344,10 +342,8 @@ fn msetnx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     let pairs = pairs(args)?;
     let mut keys = apply.keys()?;
     let taken = pairs.clone().any(|(name, _)| keys.get(name).is_some());
-    for (name, value) in pairs {
-        let key = keys.key(name);
-        let missing = || keys.store.get(key).is_none();
-        if planted!(!taken, keys.applying.bug, MSetNxSetsSome => !taken || missing()) {
+    if !taken {
+        for (name, value) in pairs {
             keys.set(name, value, None);
         }
     }
@@ -469,11 +465,11 @@ impl<'a> SetOptions<'a> {
     }
 
     /// The deadline of a key that is set.
-    fn deadline(&self, name: &[u8], old: Option<WallTime>, keys: &Keys<'_>) -> Option<WallTime> {
+    fn deadline(&self, old: Option<WallTime>, keys: &Keys<'_>) -> Option<WallTime> {
         match self.end {
             Some(end) => Some(end.deadline(keys.now())),
             None if self.keep_ttl => old,
-            None => deadline_of_new(keys, name),
+            None => None,
         }
     }
 }
@@ -491,18 +487,9 @@ fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a>
         return set_if(args, apply, reply);
     }
     let mut keys = apply.keys()?;
-    let name = args.at(1);
-    let value = args.at(2);
-    let deadline = deadline_of_new(&keys, name);
-    keys.set(name, value, deadline);
+    keys.set(args.at(1), args.at(2), None);
     reply.ok();
     Ok(())
-}
-
-/// A value that is set without a time to live has no deadline.
-#[inline]
-fn deadline_of_new(keys: &Keys<'_>, name: &[u8]) -> Option<WallTime> {
-    planted!(None, keys.applying.bug, OldDeadlineStays => keys.get(name).and_then(|old| old.expires_at))
 }
 
 /// SET with options.
@@ -529,7 +516,7 @@ fn set_if<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     if refused {
         return Ok(());
     }
-    let deadline = options.deadline(name, old.and_then(|old| old.expires_at), &keys);
+    let deadline = options.deadline(old.and_then(|old| old.expires_at), &keys);
     keys.set(name, value, deadline);
     if let (Some(_), Some(deadline)) = (options.end, deadline) {
         keys.note_deadline(name, deadline);

@@ -23,10 +23,10 @@ impl Size {
         self.usual
     }
 
-    /// The size for an engine. Without the feature `planted`, it is the usual one at compile time.
+    /// The size for an engine. Without the feature `simulation`, it is always the usual one.
     #[inline]
     pub(crate) fn within(self, limits: &Limits) -> usize {
-        let is_small = cfg!(feature = "planted") && limits.command_bytes <= SMALL_COMMAND;
+        let is_small = cfg!(feature = "simulation") && limits.command_bytes <= SMALL_COMMAND;
         if is_small { self.small } else { self.usual }
     }
 }

@@ -4,7 +4,6 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::command::connection::is_of_sentinel;
-use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Request};
 use crate::event::Event;
@@ -54,9 +53,7 @@ impl Context<'_> {
         let Some(peer) = self.peers.peer_mut(from) else { return false };
         // The numbers of a node begin anew when it restarts. Those within a term do not.
         let place = (published.term, published.number);
-        let is_repeated = planted!(place <= listeners.latest, self.config.bug, OldLifeHeardAgain => {
-            published.number <= peer.received
-        });
+        let is_repeated = place <= listeners.latest;
         // A dropped partition has no `latest`. If a later message overtook this one, it has already
         // shown the gap.
         let is_outdated = published.number <= peer.before_start
@@ -77,9 +74,6 @@ impl Context<'_> {
 
     /// Messages of a node to subscribers here were lost: closes them, on all engines.
     pub(crate) fn on_lost_messages(&mut self, from: NodeId) {
-        if planted!(LostMessageUnnoticed, self.config.bug) {
-            return;
-        }
         self.out.events.push(Event::MessagesLost { from });
         let others = (0..self.config.engines).map(EngineId);
         for engine in others.filter(|engine| *engine != self.config.engine) {
@@ -91,9 +85,8 @@ impl Context<'_> {
     /// Closes the subscribers of this engine that may have missed a message. A client is owed none
     /// before its SUBSCRIBE is answered.
     pub(crate) fn close_listeners(&mut self) {
-        let closes_all = planted!(LossClosesNewSubscriber, self.flaw);
         for (_, client) in self.sessions.iter_mut() {
-            if client.is_listening() || closes_all && client.connection.is_subscriber() {
+            if client.is_listening() {
                 client.hang_up(self.out);
             }
         }
@@ -115,8 +108,7 @@ impl Context<'_> {
         listeners.heard = listeners.heard.max(published.term);
         if event != EventPlace::default() {
             // A new leader may repeat the latest events of the old one.
-            let repeats = planted!(EventsRepeated, self.config.bug);
-            if event <= listeners.event && !repeats {
+            if event <= listeners.event {
                 return;
             }
             listeners.event = event;
@@ -173,7 +165,7 @@ impl Context<'_> {
         }
         let mut sums = Vec::new();
         listeners.engines.put_sums(&mut sums);
-        let number = listeners.number(self.life, self.flaw);
+        let number = listeners.number(self.life);
         let list = SubscriberList { partition, term, number, sums: &sums };
         self.send_in_order(from, &Message::Subscribers(list), sums.len());
     }

@@ -9,7 +9,6 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::planted;
 use crate::context::Context;
 use crate::context::accesses::Accesses;
 use crate::ids::{KEYSPACES, Keyspace};
@@ -142,9 +141,7 @@ impl Victims {
         if spares && context.chance.up_to(key_bytes - 1) >= bytes.max(least) {
             return Vec::new();
         }
-        let policy =
-            planted!(room.policy, context.config.bug, PermanentKeyEvicted => Policy::AllKeysRandom);
-        let mut victims = self.coldest(store, (bytes, policy), round, context);
+        let mut victims = self.coldest(store, (bytes, room.policy), round, context);
         round.note(&victims, bytes);
         let Some(accesses) = &mut self.accesses else { return victims };
         let now = context.now.mono;
@@ -155,7 +152,7 @@ impl Victims {
             self.laps = Some([present, now]);
             self.asked = 0;
         }
-        if spares && policy.needs_accesses() {
+        if spares && room.policy.needs_accesses() {
             victims.retain(|victim| accesses.heat(victim.key, now).idle >= now.since(previous));
         }
         for victim in &victims {
@@ -203,12 +200,6 @@ impl Victims {
             // Of two keys that this replica has not seen in use, the older write goes first.
             (rank, candidate.version)
         });
-        if planted!(LongestTtlEvicted, context.flaw) && policy == Policy::VolatileTtl {
-            candidates.reverse();
-        }
-        if planted!(WholeSampleEvicted, context.flaw) {
-            return candidates;
-        }
         let mut freed = 0;
         let mut names = 0;
         let is_needed = |candidate: &Candidate<'_>| {

@@ -2,7 +2,6 @@
 //! clients judge that by the same reports: see [full disks](crate::replica::sparing).
 
 use crate::command::connection::Connection;
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::Memo;
@@ -29,10 +28,9 @@ impl Context<'_> {
 
     /// Whether the writes of a partition do without a node, so that its room does not count.
     pub(crate) fn spares(&self, id: PartitionId, node: NodeId) -> bool {
-        let spares = self.is_out_of_disk(node)
+        self.is_out_of_disk(node)
             && self.has_majority_with_disk(id)
-            && !self.peers.rooms.needs_disks(id, self.now.mono);
-        planted!(spares, self.flaw, FullFollowerStopsWrites => false)
+            && !self.peers.rooms.needs_disks(id, self.now.mono)
     }
 
     /// The nodes that must have room for a growing write to a partition.

@@ -27,7 +27,7 @@ use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication, Spec, WATCH};
-use crate::config::{EngineConfig, Flaw, Fsync, planted};
+use crate::config::{EngineConfig, Fsync};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Memo, Message, QueryReply,
@@ -67,7 +67,6 @@ pub(crate) struct Context<'a> {
     /// Whether the number of this life is on disk. Before that, no message may bear it.
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
-    pub(crate) flaw: Flaw,
     /// What a simulation pretends to be scarce in this turn.
     pub(crate) shortages: Shortages,
     pub(crate) books: &'a Books,
@@ -145,7 +144,6 @@ impl Context<'_> {
             now: self.now.mono,
             life: self.life,
             config: self.config,
-            flaw: self.flaw,
             keeps_lineage: self.wal.keeps_lineage(self.ring.level()),
             peers: self.peers,
             chance: self.chance,
@@ -180,8 +178,7 @@ impl Context<'_> {
 
     /// Whether WAIT may count the copy of a node, which may be this one.
     pub(crate) fn counts_for_wait(&self, node: NodeId) -> bool {
-        let runs = node == self.config.node || self.seems_alive(node);
-        planted!(runs, self.flaw, WaitCountsDead => true)
+        node == self.config.node || self.seems_alive(node)
     }
 
     /// Whether this node and all that it has heard sync each entry before they report it.
@@ -211,8 +208,7 @@ impl Context<'_> {
     #[inline]
     pub(crate) fn is_early_watch(&self, spec: &Spec) -> bool {
         let is_early = || self.ring.epoch().0 == 0 && self.ring.level() < Level::RELEASE_0_3;
-        let is_early_watch = spec.id == WATCH && is_early();
-        planted!(is_early_watch, self.flaw, WatchBeforeFounding => false)
+        spec.id == WATCH && is_early()
     }
 
     /// Lets another thread free something large.
@@ -251,11 +247,7 @@ impl Context<'_> {
     /// Whether too many bytes wait for a node to take more of its commands. Long commands of this
     /// node do not count: two nodes that send each other such commands would refuse them for ever.
     pub(crate) fn clogged(&self, node: NodeId) -> bool {
-        let lines = &self.lines;
-        let answers = planted!(lines.unsent_answers(node), self.config.bug, CommandsClog => {
-            lines.unsent(node)
-        });
-        let waiting = answers + self.out.sends.len(node.0);
+        let waiting = self.lines.unsent_answers(node) + self.out.sends.len(node.0);
         self.peers.unsent(node) + waiting > self.peer_bytes()
     }
 

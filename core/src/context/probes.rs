@@ -7,7 +7,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::NodeId;
 use crate::resp::ArgsBuffer;
@@ -55,7 +54,7 @@ impl Probes {
         // Short commands are sent again soon enough.
         let is_long = context.config.way_of(sent.bytes as u64) >= silence;
         let is_due = is_long && now.since(sent.quiet_since) >= silence;
-        if !planted!(is_due, context.flaw, NoProbe => false) {
+        if !is_due {
             return None;
         }
         let oldest = Some((sent.oldest, sent.node));

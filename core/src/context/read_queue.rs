@@ -15,7 +15,6 @@ use core::cell::Cell;
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::{Identity, LongCommand, Scope, can_run_later};
-use crate::config::{Flaw, planted};
 use crate::context::slow_query::SlowQuery;
 use crate::context::work::{recall_script, refuse_apart, start_apart, start_twin};
 use crate::context::{Context, Origin, Request};
@@ -181,15 +180,14 @@ impl ReadQueue {
     /// Takes back the room of each script that no longer `runs`, however it has ended.
     pub(crate) fn end_scripts(&mut self, runs: impl Fn(PartitionId, u64) -> bool) {
         while let Some(name) = self.scripts.iter().find(|(id, number)| !runs(*id, *number)) {
-            self.end(*name, Flaw::None);
+            self.end(*name);
         }
     }
 
     /// A command has run outside of turns.
-    pub(crate) fn end(&mut self, name: (PartitionId, u64), flaw: Flaw) {
+    pub(crate) fn end(&mut self, name: (PartitionId, u64)) {
         self.scripts.remove(&name);
         match self.running.remove(&name) {
-            Some((Way::Node(_), Some(_))) if planted!(ForwardedReadKeepsRoom, flaw) => {}
             Some((way, Some(bytes))) => *self.reserved.entry(way).or_default() -= bytes,
             Some((_, None)) => self.unsized_reads -= 1,
             None => {}
@@ -235,7 +233,7 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
     if !room.is_limited() {
         return usize::MAX;
     }
-    if spec.is_plain || can_wait(request, context) {
+    if spec.is_plain || can_wait(request) {
         if room.is_full() && is_modest(*origin, found, context) {
             return room.small();
         }
@@ -256,9 +254,8 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
 }
 
 /// Whether a read can build its reply later.
-fn can_wait(Request { spec, args, .. }: &Request<'_>, context: &Context<'_>) -> bool {
-    can_run_later(spec, args)
-        || planted!(spec.runs_script(), context.flaw, ScriptRepliesCannotWait => false)
+fn can_wait(Request { spec, args, .. }: &Request<'_>) -> bool {
+    can_run_later(spec, args) || spec.runs_script()
 }
 
 /// Whether a read may build a small reply although the share is full. Such replies cannot pile up:
@@ -314,7 +311,7 @@ pub(crate) fn awaits_room(
     }
     reply.truncate(0);
     reply.error(NO_ROOM);
-    can_wait(request, context)
+    can_wait(request)
 }
 
 /// The bytes of replies that a way takes now.
@@ -384,7 +381,7 @@ pub(crate) fn push_script(
     context: &mut Context<'_>,
 ) {
     // It may have outgrown the room that it had got.
-    context.read_queue.end(name, Flaw::None);
+    context.read_queue.end(name);
     let memory = size_of::<Read>();
     add(
         Read { job: Job::Script, origin, name, place: 0, reply: Some(cost), cost, memory },
@@ -462,7 +459,7 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
             queue.turn = queue.turn.max(turn);
             let Read { job, origin, name, reply, .. } = queue.remove(id, 0);
             // A partition that was made anew may repeat a number.
-            queue.end(name, Flaw::None);
+            queue.end(name);
             queue.running.insert(name, (id.0, reply));
             *queue.reserved.entry(id.0).or_default() += reply.unwrap_or(0);
             queue.unsized_reads += usize::from(reply.is_none());

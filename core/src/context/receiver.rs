@@ -1,6 +1,5 @@
 //! Decides which forwarded commands a replica takes: a prefix of each attempt.
 
-use crate::config::{Bug, planted};
 use crate::ids::Life;
 use crate::message::Sequence;
 
@@ -33,17 +32,13 @@ pub(crate) enum Arrival {
 
 impl Receiver {
     /// A command has arrived, at this place of an attempt.
-    pub(crate) fn arrive(&mut self, attempt: (Life, u64), place: u64, bug: Bug) -> Arrival {
+    pub(crate) fn arrive(&mut self, attempt: (Life, u64), place: u64) -> Arrival {
         if attempt < (self.life, self.attempt) {
             return Arrival::Late;
         }
         if attempt > (self.life, self.attempt) {
             let highest = if attempt.0 == self.life { self.highest } else { 0 };
             *self = Self { life: attempt.0, attempt: attempt.1, highest, ..Self::default() };
-        }
-        if planted!(RefusalForgotten, bug) && place >= self.next {
-            self.next = place;
-            return Arrival::Next;
         }
         if self.refused || place < self.next {
             return Arrival::Late;
@@ -94,7 +89,7 @@ mod tests {
     use super::*;
 
     fn arrive(receiver: &mut Receiver, (life, attempt, place): (u64, u64, u64)) -> Arrival {
-        let arrival = receiver.arrive((Life(life), attempt), place, Bug::None);
+        let arrival = receiver.arrive((Life(life), attempt), place);
         if arrival == Arrival::Next && place != 3 {
             receiver.take(10 + place);
         } else if arrival == Arrival::Next {

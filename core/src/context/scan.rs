@@ -1,12 +1,10 @@
 //! One step of SCAN at a replica.
 
 use crate::command::{self, Cursor, Outcome, Reading, ScanOptions, ScanStep, Start, parse_integer};
-use crate::config::planted;
 use crate::context::Context;
 use crate::effort::{self, Task};
 use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Args, Bounded, Reply};
-use crate::ring::Level;
 use crate::store::{Grain, Sampling, Store};
 
 /// The keys that a step may always visit, even while the heap is critical.
@@ -52,8 +50,7 @@ pub(crate) fn scan(
         (Ok(place), None, Ok(options)) => reply.bounded(|reply| {
             let options =
                 ScanOptions { count: options.count.min(longest_step(context)), ..options };
-            let stays_long = planted!(CursorStaysLong, context.flaw);
-            let level = if stays_long { Level::FIRST } else { context.ring.level() };
+            let level = context.ring.level();
             let start = Start { place, grain: Grain::Coarse };
             let cursor = |next| step.cursor(next, level);
             command::put_step(store, keyspace, start, &options, reading, cursor, reply)

@@ -2,7 +2,7 @@
 //! real shortage would: `BUGGIFY` in `FoundationDB`.
 //!
 //! A site may only delay work that is tried again in any case. So no checker needs an excuse for
-//! it. Without the feature `planted`, all of this compiles to nothing.
+//! it. Without the feature `simulation`, all of this compiles to nothing.
 
 /// What a site may pretend for one turn.
 #[derive(Clone, Copy, Debug)]
@@ -26,11 +26,11 @@ pub(crate) enum Shortage {
 /// The shortages of a turn, one for each bit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Shortages {
-    #[cfg(feature = "planted")]
+    #[cfg(feature = "simulation")]
     bits: u64,
 }
 
-#[cfg(feature = "planted")]
+#[cfg(feature = "simulation")]
 impl Shortages {
     pub(crate) fn new(bits: u64) -> Self {
         Self { bits }
@@ -42,7 +42,7 @@ impl Shortages {
     }
 }
 
-#[cfg(not(feature = "planted"))]
+#[cfg(not(feature = "simulation"))]
 impl Shortages {
     #[inline(always)]
     #[allow(clippy::unused_self, reason = "it has no bits")]

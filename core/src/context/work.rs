@@ -149,7 +149,7 @@ pub(super) fn start_twin(
 impl Context<'_> {
     /// Takes the result of [`start_twin`].
     pub(crate) fn answer_twin(&mut self, name: (PartitionId, u64), origin: Origin, bytes: Vec<u8>) {
-        self.read_queue.end(name, self.flaw);
+        self.read_queue.end(name);
         self.answer_long(origin, bytes);
     }
 

@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64};
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::entry::{Entry, VERSION};
 use crate::crdt::orphans::deciding;
@@ -347,7 +347,7 @@ impl List<'_> {
                     continue;
                 }
                 *room = room.saturating_sub(1);
-                if planted!(summary.contains(dot), state.bug, MissingIsRemoved => true) {
+                if summary.contains(dot) {
                     dot.put(&mut dots);
                     *count += 1;
                 }

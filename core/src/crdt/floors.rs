@@ -7,7 +7,6 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::crdt::delta::Dots;
 use crate::crdt::record::{Cell, Rank};
 use crate::crdt::write::Writer;
@@ -52,7 +51,7 @@ impl LostFloors {
             state.finish_purges_of(key);
             let floor = state.shelf.head(key).floor().max(state.shelf.floor(keyspace));
             let is_too_low = floor.is_none_or(|floor| floor.time < just_below(string.time));
-            if is_too_low && planted!(state.keeps_ends, state.flaw, FloorLostWithType => false) {
+            if is_too_low && state.keeps_ends {
                 // A peer that still held the string would drop the lower tombstone.
                 let mut dot = Vec::new();
                 string.dot.put(&mut dot);

@@ -4,7 +4,6 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::config::{Bug, planted};
 use crate::dots::{Actor, Dot, Seen};
 
 /// `seen`, and how far it may lag behind the records.
@@ -14,12 +13,11 @@ pub(super) struct History {
     /// A piece brings records whose dots enter `seen` only when the comparison ends. These are the
     /// lowest and the highest such sequence number of each actor.
     ahead: BTreeMap<Actor, (u64, u64)>,
-    bug: Bug,
 }
 
 impl History {
-    pub(super) fn new(seen: Seen, bug: Bug) -> Self {
-        Self { seen, ahead: BTreeMap::new(), bug }
+    pub(super) fn new(seen: Seen) -> Self {
+        Self { seen, ahead: BTreeMap::new() }
     }
 
     pub(super) fn seen(&self) -> &Seen {
@@ -53,7 +51,7 @@ impl History {
     /// Takes note that a record is removed, whether it was held or not. Returns whether its dot is
     /// new.
     pub(super) fn note_gone(&mut self, dot: Dot) -> bool {
-        let is_new = !self.seen.contains(dot) && !planted!(RemovalForgotten, self.bug);
+        let is_new = !self.seen.contains(dot);
         if is_new {
             self.seen.insert(dot);
         }

@@ -12,7 +12,6 @@ use core::cell::Cell;
 use crate::command::{
     Applying, Budget, Notes, Queued, SavedBudget, Spec, Stop, items_for, keys_of, names_its_keys,
 };
-use crate::config::Bug;
 use crate::crdt::Crdt;
 use crate::dots::Actor;
 use crate::effort::{self, Task};
@@ -65,7 +64,6 @@ pub(crate) struct WriteApart {
     actor: Actor,
     version: Version,
     now: WallTime,
-    bug: Bug,
     notes: Notes,
     reply: Vec<u8>,
 }
@@ -155,11 +153,10 @@ pub(super) fn items_in(command: &Queued<'_>) -> usize {
 
 impl WriteApart {
     pub(crate) fn run(&mut self) {
-        let Self { now, version, bug, .. } = &*self;
         let mut buffer = ArgsBuffer::default();
         let steps = usize::MAX;
         let visited = &Cell::new(0);
-        let applying = Applying { now: *now, version: *version, steps, visited, bug: *bug };
+        let applying = Applying { now: self.now, version: self.version, steps, visited };
         let command = self.command.queued(&mut buffer);
         let target = (&mut self.part, &mut self.notes);
         self.reply =
@@ -235,8 +232,7 @@ impl Crdt {
             );
         let steps = if may_leave { steps } else { usize::MAX };
         let visited = &Cell::new(0);
-        let applying @ Applying { now, version, bug, .. } =
-            self.begin_command(&queued, steps, visited);
+        let applying @ Applying { now, version, .. } = self.begin_command(&queued, steps, visited);
         let target = (&mut self.state.view.store, &mut self.notes);
         if let Ok(reply) = write.progress.run((&queued, command.proto), target, applying) {
             self.end_command(write, &reply);
@@ -252,7 +248,6 @@ impl Crdt {
             actor: self.actor(),
             version,
             now,
-            bug,
             notes: Notes::default(),
             reply: Vec::new(),
         }));

@@ -6,7 +6,6 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::planted;
 use crate::crdt::compare::{self, Diff};
 use crate::crdt::entry::{Batch, Entry};
 use crate::crdt::floors::LostFloors;
@@ -14,7 +13,7 @@ use crate::crdt::orphans::{Arrival, Orphans};
 use crate::crdt::rules::Source;
 use crate::crdt::write::Writer;
 use crate::crdt::{Crdt, Position, Taken};
-use crate::dots::{Dot, Seen};
+use crate::dots::Seen;
 use crate::rope::Rope;
 use crate::time::WallTime;
 
@@ -130,7 +129,6 @@ impl Crdt {
     fn apply_batch(&mut self, Batch { first, last, deltas }: Batch<'_>) -> bool {
         self.finish_change();
         let effect = self.state.apply(deltas, Source::Batch);
-        let first = planted!(first, self.state.bug, BatchClosesGap => Dot { sequence: 1, ..first });
         self.state.history.add_run(first, last) | effect.changed
     }
 

@@ -96,7 +96,7 @@ use crate::bytes::Malformed;
 use crate::command::{
     Applying, Budget, EXEC, Grant, Merging, Notes, Queued, Spec, Stop, items_for,
 };
-use crate::config::{EngineConfig, Flaw};
+use crate::config::EngineConfig;
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
 use crate::crdt::long_write::{LongWrite, Progress};
@@ -227,10 +227,9 @@ impl Crdt {
         }
     }
 
-    /// Takes the level of its cluster, and the planted bug of its engine.
-    pub(crate) fn follow(&mut self, level: Level, flaw: Flaw) {
+    /// Takes the level of its cluster.
+    pub(crate) fn follow(&mut self, level: Level) {
         self.state.keeps_ends = level >= Level::RELEASE_0_4;
-        self.state.flaw = flaw;
     }
 
     /// The actor of its writes.
@@ -406,9 +405,9 @@ impl Crdt {
     ) -> Applying<'v> {
         assert!(self.notes.is_empty(), "notes refer to the view as their command has left it");
         self.noted.merging = command.spec.merging_of(&command.args);
-        let State { view, bug, .. } = &mut self.state;
+        let view = &mut self.state.view;
         view.version.0 += 1;
-        Applying { now: self.noted.now, version: view.version, steps, visited, bug: *bug }
+        Applying { now: self.noted.now, version: view.version, steps, visited }
     }
 
     /// Whether the last write is not all in the records yet. Its answer must wait for the batch
@@ -512,7 +511,7 @@ impl Crdt {
     /// Empties `seen`, because records may be lost (R17). Takes time in proportion to the records.
     pub fn forget_seen(&mut self) {
         self.finish_change();
-        let mut history = History::new(Seen::default(), self.state.bug);
+        let mut history = History::new(Seen::default());
         inspect::each_record(&self.state.shelf, |_, record| history.note_held(record.dot()));
         self.state.history = history;
     }

@@ -11,7 +11,6 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::purge::first_names;
 use crate::crdt::record::{Cell, Form, Record, Records};
@@ -310,7 +309,7 @@ impl<'a> Search<'a> {
 
     /// Below the level of R21, a replica removes only its own slots.
     fn takes_all(&self) -> bool {
-        planted!(self.state.keeps_ends, self.state.flaw, OrphansLiveOn => false)
+        self.state.keeps_ends
     }
 
     fn arriving(&self, cell: Cell<'a>) -> impl Iterator<Item = Record<'a>> {

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::EngineConfig;
 use crate::crdt::delta::{Delta, Dots};
 use crate::crdt::floors::LostFloors;
 use crate::crdt::history::History;
@@ -54,8 +54,6 @@ pub(super) struct State {
     pub(super) working: WorkingCopy,
     /// The cells that a purge visits before it waits for later turns.
     pub(super) steps: usize,
-    pub(super) bug: Bug,
-    pub(super) flaw: Flaw,
 }
 
 /// The cell in a working copy that a change is about.
@@ -68,14 +66,12 @@ impl State {
         Self {
             shelf: Shelf::new(config),
             view: View::new(config),
-            history: History::new(seen, config.bug),
+            history: History::new(seen),
             purges: Vec::new(),
             lost_floors: LostFloors::default(),
             keeps_ends: false,
             working: WorkingCopy::default(),
             steps: config.limits.write_steps.max(1),
-            bug: config.bug,
-            flaw: Flaw::None,
         }
     }
 
@@ -132,9 +128,7 @@ impl State {
         self.finish_purges_of(key);
         self.shelf.open(key, element, &mut self.working);
         for dot in removed {
-            let by_name = planted!(RemovedByName, self.bug) && source == Source::Batch;
-            let by_name = by_name && part == Part::Element;
-            let was_held = self.remove(part, |record| record.dot() == dot || by_name);
+            let was_held = self.remove(part, |record| record.dot() == dot);
             effect.changed |= was_held || self.history.note_gone(dot);
         }
         let is_held = |new: Record<'_>| self.working.records(part).any(|it| it.dot() == new.dot());
@@ -165,8 +159,7 @@ impl State {
     #[inline]
     fn is_news(&self, new: Record<'_>, source: Source) -> bool {
         let was_removed = || self.history.seen().contains(new.dot());
-        matches!(source, Source::Own | Source::Snapshot)
-            || planted!(!was_removed(), self.bug, MissingIsNew => true)
+        matches!(source, Source::Own | Source::Snapshot) || !was_removed()
     }
 
     /// Lets a new record meet those of the open key. Returns false if it loses at once.
@@ -180,17 +173,15 @@ impl State {
     ) -> bool {
         let part = part_of(element);
         let rank = new.rank();
-        let bug = self.bug;
-        let continues = |later: Record<'_>, earlier: Record<'_>| planted!(later.continues(earlier), bug, SlotsOfOneActorAddUp => false);
         let floor = self.working.head().floor().max(self.shelf.floor(key.keyspace));
-        if floor > Some(rank) || self.working.records(part).any(|held| continues(held, new)) {
+        if floor > Some(rank) || self.working.records(part).any(|held| held.continues(new)) {
             self.history.note_gone(new.dot());
             return false;
         }
         let doom = if new.is_floor() {
             Some(Doom::Below(rank))
         } else {
-            self.remove(part, |held| continues(new, held));
+            self.remove(part, |held| new.continues(held));
             (self.clashes(new) && rank > self.working.head().top()).then_some(Doom::Typed)
         };
         if matches!(doom, Some(Doom::Typed))
@@ -238,7 +229,7 @@ impl State {
     #[inline]
     fn clashes(&self, new: Record<'_>) -> bool {
         let kinds = new.kind().zip(self.working.head().kind());
-        planted!(kinds.is_some_and(|(theirs, ours)| theirs != ours), self.bug, TypesMix => false)
+        kinds.is_some_and(|(theirs, ours)| theirs != ours)
     }
 
     /// Removes records of the open key (R3). Returns whether there were any.

@@ -14,7 +14,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::entry::VERSION;
 use crate::crdt::record::{Cell, Content, Record, Records};
@@ -96,8 +96,7 @@ impl Loading {
         is_whole: bool,
     ) -> Result<Self, Malformed> {
         let header = if header.is_empty() { Header::default() } else { Header::decode(header)? };
-        let keeps_seen = planted!(is_whole, config.bug, SalvageKeepsSeen => true);
-        let mut state = State::new(config, if keeps_seen { header.seen } else { Seen::default() });
+        let mut state = State::new(config, if is_whole { header.seen } else { Seen::default() });
         state.apply(Deltas::checked(header.flushes, |_| true)?, Source::Snapshot);
         let stores = [(); 3].map(|()| new_store(config));
         Ok(Self { state, stores, is_whole, tally: (header.records, header.digest) })

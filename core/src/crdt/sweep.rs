@@ -3,7 +3,6 @@
 //! It takes cells from the indexes of deadlines, oldest first, so it never scans keys. Its removals
 //! are ordinary deltas.
 
-use crate::config::planted;
 use crate::crdt::record::{Cell, Form, Record};
 use crate::crdt::working_copy::leftovers;
 use crate::crdt::write::Writer;
@@ -154,7 +153,6 @@ impl<'a> Sweeper<'a> {
 
     fn may_go(&self, record: Record<'_>) -> bool {
         let is_known = self.sweep.seen_by_peers.iter().all(|seen| seen.contains(record.dot()));
-        record.rank().time.wall() < self.old
-            && planted!(is_known, self.writer.state.bug, SweptUnseen => true)
+        record.rank().time.wall() < self.old && is_known
     }
 }

@@ -6,7 +6,6 @@
 use alloc::vec::Vec;
 
 use crate::command::{Merging, Note, parse_integer};
-use crate::config::planted;
 use crate::crdt::delta::Dots;
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::floors::just_below;
@@ -89,10 +88,6 @@ impl Writer<'_> {
     fn end_key_with(&mut self, key: Key<'_>, last: impl Fn(&Self) -> New) -> bool {
         self.state.finish_purges_of(key);
         if !self.state.shelf.head(key).has_content() {
-            return true;
-        }
-        if planted!(EndBuriesUnseen, self.state.flaw) {
-            self.bury(key);
             return true;
         }
         let last = last(self);
@@ -179,14 +174,6 @@ impl Writer<'_> {
     /// Records the value that the view has in a cell, or that it has none.
     #[inline]
     fn assign(&mut self, key: Key<'_>, element: Option<&[u8]>) {
-        if planted!(NoTombstones, self.state.bug) && self.state.view.store.get(key).is_none() {
-            let names = self.state.shelf.elements_from(key, 0).map(|(_, name, _)| name.to_vec());
-            for name in names.collect::<Vec<_>>() {
-                self.remove(Cell::Element(key, &name), |_| true);
-            }
-            self.remove(Cell::Key(key), |_| true);
-            return;
-        }
         let cell = Cell::of(key, element);
         // In the cell of a key, the new record is a floor. It needs no list of what it replaces.
         if element.is_some() {
@@ -286,8 +273,7 @@ impl Writer<'_> {
 
     #[inline]
     fn not_before(&self, least: Stamp) -> Stamp {
-        let wall = Stamp::at(self.now);
-        planted!(wall.max(least), self.state.bug, TimeFromClockAlone => wall)
+        Stamp::at(self.now).max(least)
     }
 
     /// The time just above all records of a key, and the tombstone of its keyspace.

@@ -15,7 +15,6 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
 
-use crate::config::planted;
 use crate::engine::{Engine, ReplicaView, Shared};
 use crate::eventual::is_founded;
 use crate::ids::{Life, NodeId, PartitionId};
@@ -152,9 +151,7 @@ impl Case<'_> {
 
     /// Whether a replica acknowledges no new entry, because its full disk lacks earlier ones.
     fn is_behind_full_disk(&self) -> bool {
-        let is_behind =
-            self.engine.partitions.replicas().any(|replica| replica.sparing.is_behind());
-        planted!(is_behind, self.engine.shared.flaw, FullFollowerStaysReady => false)
+        self.engine.partitions.replicas().any(|replica| replica.sparing.is_behind())
     }
 
     /// Adds the replicas that partitions lack, and that are to come to this node.

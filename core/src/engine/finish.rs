@@ -15,7 +15,7 @@ impl Engine {
         self.defragment();
         let Self { shared, partitions, heartbeats, strays, verifying, disk, clients, .. } = self;
         let context = &mut shared.context(out);
-        context.sessions.send_refusals(context.flaw, context.out);
+        context.sessions.send_refusals(context.out);
         disk.check(heartbeats, partitions, context);
         clients.checks.index_loads.review(partitions, context);
         if heartbeats.tick(partitions, context) {
@@ -88,7 +88,7 @@ impl Engine {
             }
             clients.router.note_own(partition.id, partition.leader(), context);
         });
-        if let Some(ring) = self.planner.read(partitions, context.config.bug) {
+        if let Some(ring) = self.planner.read(partitions) {
             self.ring.learn(ring, context);
         }
         self.ring.save(partitions, context);

@@ -9,7 +9,6 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::config::planted;
 use crate::engine::clients::topology::Topology;
 use crate::engine::{Engine, EventualState, Shared};
 use crate::event::Liveness;
@@ -112,8 +111,7 @@ impl Engine {
         if view.damaged && self.is_voter_of(id) {
             let is_led = view.leader.is_some() && !view.awaits_majority();
             if is_led { Condition::Refilling } else { Condition::Damaged }
-        } else if planted!(view.has_working_leader(), self.shared.flaw, MinorityStaysReady => true)
-        {
+        } else if view.has_working_leader() {
             Condition::Led
         } else {
             Condition::Leaderless

@@ -115,10 +115,10 @@ impl Loader for Loading<'_> {
         is_here && ring.holds(self.config.node, id) && !ring.row(id).target.is_empty()
     }
 
-    fn chunk(&mut self, id: PartitionId, chunk: &[u8], is_last: bool) {
+    fn chunk(&mut self, id: PartitionId, chunk: &[u8]) {
         let config = self.config;
         self.build(id, chunk.len(), |restore| match restore {
-            Restore::Consensus(restore) => restore.add_chunk(chunk, is_last, config),
+            Restore::Consensus(restore) => restore.add_chunk(chunk),
             Restore::Eventual(restore) => restore.add_chunk(chunk, config),
         });
     }

@@ -9,7 +9,7 @@ impl Engine {
     pub fn padding(&self) -> Padding {
         let config = &self.shared.config;
         let limit = if config.fsync == Fsync::Always { config.limits.segment_bytes } else { 0 };
-        Padding::up_to(limit, self.shared.flaw)
+        Padding::up_to(limit)
     }
 
     /// How far the log is synced. The driver may store that beside the log at any time, without a

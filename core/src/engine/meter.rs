@@ -5,7 +5,6 @@
 use alloc::collections::BTreeMap;
 
 use crate::budget::Holder;
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::holdings::Holdings;
 use crate::engine::partitions::{Partition, Partitions};
@@ -149,7 +148,7 @@ impl Turn<'_> {
 /// with its sender, though their clients write to it through this engine.
 fn pass_on(node: NodeId, room: Occupancy, context: &mut Context<'_>) {
     let config = context.config;
-    if planted!(context.peers.large, config.bug, RoomKeptByOneEngine => false) {
+    if context.peers.large {
         for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
             context.send_memo(engine, Memo::Room(node, room));
         }

@@ -36,7 +36,7 @@ use core::cell::Cell;
 use crate::budget::Books;
 use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
-use crate::config::{EngineConfig, Flaw};
+use crate::config::EngineConfig;
 use crate::context::read_queue::ReadQueue;
 use crate::context::{Context, Shortages};
 use crate::event::Event;
@@ -102,7 +102,6 @@ pub struct Engine {
 #[derive(Debug)]
 struct Shared {
     config: EngineConfig,
-    flaw: Flaw,
     shortages: Shortages,
     books: Books,
     ring: Arc<Ring>,
@@ -143,7 +142,6 @@ impl Shared {
             life: self.life,
             begun: self.begun,
             config: &self.config,
-            flaw: self.flaw,
             shortages: self.shortages,
             books: &self.books,
             partitioning: self.ring.partitioning(),
@@ -192,15 +190,9 @@ impl Engine {
         Turn::begin(self, out, first)
     }
 
-    /// Switches a planted bug on. Has no effect without the feature `planted`.
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.shared.flaw = flaw;
-        self.shared.interpreter.flaw = flaw;
-    }
-
     /// Lets the next turns pretend that things are scarce, for simulations. Any bits will do, and
     /// 0 ends that.
-    #[cfg(feature = "planted")]
+    #[cfg(feature = "simulation")]
     pub fn pretend_shortages(&mut self, bits: u64) {
         self.shared.shortages = Shortages::new(bits);
     }

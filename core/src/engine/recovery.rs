@@ -78,8 +78,7 @@ impl Recovery {
         };
         let accepts_later_loss = config.accept_loss;
         config.accept_loss |= config.salvages;
-        let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
-        wal.flaw = config.flaw;
+        let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         wal.synced_end = config.synced_end;
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
         let placement = Arc::clone(placement);
@@ -229,7 +228,6 @@ impl Recovery {
         let (mut found, mut wal) = wal.finish(begin);
         wal.set_overlap(config.syncs_overlap);
         wal.reads.are_on = config.reads_files;
-        wal.flaw = config.flaw;
         wal.delay_marks(MARK_DELAY);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
@@ -306,7 +304,7 @@ fn assemble(
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let EngineConfig { budget, flaw, shares_from, .. } = config;
+    let EngineConfig { budget, shares_from, .. } = config;
     let settings = settings(&config);
     // Other rings choose the neighbours in the first turn.
     let mut peers =
@@ -340,7 +338,7 @@ fn assemble(
             now,
             peers,
             wal,
-            sessions: Sessions::new(config.bug),
+            sessions: Sessions::default(),
             chance,
             counts: Counts::default(),
             scratch: Vec::new(),
@@ -354,13 +352,11 @@ fn assemble(
             interpreter: Interpreter::within(budget.share(Holder::Scripts)),
             published: Vec::new(),
             read_queue: <_>::default(),
-            flaw,
             shortages: Shortages::default(),
             books: Books::new(budget),
             config,
         },
     };
-    engine.shared.interpreter.flaw = flaw;
     engine.shared.sessions.channels.shared.from = shares_from;
     engine
 }
@@ -384,7 +380,6 @@ fn settings(config: &EngineConfig) -> Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Bug;
     use crate::ids::ClusterId;
     use crate::placement::Site;
     use crate::ring::Change;
@@ -402,7 +397,7 @@ mod tests {
         let id = PartitionId(1);
         let me = NodeId(1);
         let targets = [(id, [me].into())].into();
-        ring.apply(&Change::Plan { epoch: Epoch(0), away: Vec::new(), targets }, Bug::None);
+        ring.apply(&Change::Plan { epoch: Epoch(0), away: Vec::new(), targets });
         let config = EngineConfig::new(ClusterId(7), me);
         let now = Now { mono: Instant(1), wall: WallTime(1) };
         let replica = Replica::recover(id, &config, &ring, &RecoveredPartition::default(), now);

@@ -367,7 +367,7 @@ impl Turn<'_> {
         let context = &mut shared.context(self.out);
         match done.result() {
             Done::Command { partition: id, number, result } => {
-                context.read_queue.end((id, number), context.flaw);
+                context.read_queue.end((id, number));
                 context.read_queue.slow_query.end((id, number));
                 if let Some(eventual) = partitions.touch_eventual(id) {
                     eventual.on_done(number, *result, context);

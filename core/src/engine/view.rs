@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::connection::{EventualFacts, Measured};
-use crate::config::{Reads, planted};
+use crate::config::Reads;
 use crate::context::Done;
 use crate::crdt::Crdt;
 use crate::engine::clients::topology::Topology;
@@ -120,10 +120,10 @@ impl<'e> ReplicaView<'e> {
 
     /// Whether it would answer a linearizable read without a message, if one arrived at `now`.
     pub fn reads_by_lease(&self, now: Instant) -> bool {
-        let Shared { config, flaw, .. } = &self.engine.shared;
+        let config = &self.engine.shared.config;
         config.reads == Reads::Lease
-            && self.replica.base.raft().lease_holds(now, config, *flaw)
-            && (self.serves || planted!(ReadsAfterOrder, config.bug))
+            && self.replica.base.raft().lease_holds(now, config)
+            && self.serves
     }
 
     /// The milliseconds by which its log is ahead of its leader's wall clock, as that has noted.
@@ -323,7 +323,7 @@ impl Engine {
     /// Whether it takes commands on eventual keys. That needs the ring of a founded cluster, and a
     /// copy of its users.
     pub fn serves_eventual(&self) -> bool {
-        self.clients.users.admits_eventual(&self.shared.ring, &self.shared.config)
+        self.clients.users.admits_eventual(&self.shared.ring)
     }
 }
 

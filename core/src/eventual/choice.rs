@@ -3,7 +3,6 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::eventual::home;
 use crate::ids::{Epoch, Life, NodeId, PartitionId};
@@ -85,8 +84,7 @@ impl Choice {
         let known_at = self.prepare(id, context);
         let may_serve = |node: &NodeId| row.has(*node) && is_in_reach(*node, id, known_at, context);
         let is_left = |node| may_serve(&node) && !self.refused.contains_key(&node);
-        let is_due =
-            planted!(!row.nodes().any(is_left), context.config.bug, RefusersRotate => true);
+        let is_due = !row.nodes().any(is_left);
         if is_due && now >= self.retry_at {
             self.refused.clear();
         }

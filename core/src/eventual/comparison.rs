@@ -13,7 +13,6 @@ use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::Malformed;
-use crate::config::planted;
 use crate::context::Context;
 use crate::context::window::{Departure, Window};
 use crate::crdt::{Crdt, Position, Receiving, start_of_piece};
@@ -152,8 +151,7 @@ impl Comparison {
         if !self.sections.iter().take(self.width).any(is_due) {
             return;
         }
-        let pauses = planted!(self.offer.is_routine, config.bug, RepairPausesForDisk => true);
-        self.awaits_disk = !has_room && !pauses;
+        self.awaits_disk = !has_room && !self.offer.is_routine;
         let rooms = &context.peers.rooms;
         let awaits_eviction = rooms.is_overfull()
             && rooms.lack(config.node, now, config.timing.patience)
@@ -192,9 +190,8 @@ impl Comparison {
     }
 
     /// Whether a message of the source belongs to this comparison.
-    pub(super) fn is_named(&self, from: NodeId, number: u64, context: &Context<'_>) -> bool {
-        from == self.offer.from
-            && planted!(number == self.number, context.config.bug, OldPieceTaken => true)
+    pub(super) fn is_named(&self, from: NodeId, number: u64) -> bool {
+        from == self.offer.from && number == self.number
     }
 
     /// One of the two replicas is busy, so the silence until now does not count.
@@ -307,7 +304,7 @@ impl SentDiffs {
         let config = context.config;
         let most = config.limits.chunk_bytes;
         let unsent = context.lines.unsent_answers(from);
-        let is_source = |crdt: &&Crdt| planted!(crdt.actor() == source, config.bug, SourceRestartIgnored => true);
+        let is_source = |crdt: &&Crdt| crdt.actor() == source;
         let request = xxh3_64_with_seed(ask, comparison);
         let is_repeated = self.last.get(&from).is_some_and(|it| it.0 == request && now < it.1);
         let mut piece = Vec::new();

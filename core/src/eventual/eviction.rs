@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, put_u32};
 use crate::command::accessed_by;
-use crate::config::planted;
 use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::crdt::Crdt;
@@ -62,12 +61,7 @@ impl Evictors {
             }
         }
         let spared = room.used.evictable / SPARED_PART / u64::from(context.config.engines);
-        let exceeds_spared = unfilled > spared;
-        if planted!(exceeds_spared, context.flaw, StandInEvictsItsShare => true) {
-            Self::All
-        } else {
-            Self::Filled
-        }
+        if unfilled > spared { Self::All } else { Self::Filled }
     }
 
     pub(crate) fn include(self, replica: &EventualReplica) -> bool {
@@ -108,8 +102,6 @@ impl Eviction {
 
     /// Evicts its share of the excess of this node, into the open batch.
     pub(super) fn evict(&mut self, crdt: &mut Crdt, room: &Occupancy, context: &mut Context<'_>) {
-        let any = Occupancy { policy: Policy::AllKeysRandom, ..*room };
-        let room = planted!(room, context.flaw, PermanentEventualKeyEvicted => &any);
         let chosen = self.victims.choose(crdt.view(), room, &mut Round::default(), context);
         let names: Vec<_> =
             chosen.iter().map(|it| (it.key.keyspace, it.key.name.to_vec())).collect();

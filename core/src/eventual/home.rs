@@ -6,7 +6,6 @@
 //! become the home waits a moment, until the others have turned to it and it has their writes.
 
 use crate::command;
-use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::eventual::peers::RowPeers;
 use crate::ids::{Epoch, NodeId};
@@ -19,9 +18,8 @@ pub(super) const STAY: Span = Span::millis(1_000);
 
 /// Whether a command has to run at the home. The level `local` asks for the nearest replica.
 #[inline]
-pub(super) fn is_needed(request: &Request<'_>, level: Ack, context: &Context<'_>) -> bool {
-    let is_needed = level != Ack::Local && command::rewrites(request.spec, &request.args);
-    planted!(is_needed, context.flaw, RewritesRunAnywhere => false)
+pub(super) fn is_needed(request: &Request<'_>, level: Ack) -> bool {
+    level != Ack::Local && command::rewrites(request.spec, &request.args)
 }
 
 /// The nodes of a row in the order in which they become its home. Newcomers come last.

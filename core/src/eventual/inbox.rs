@@ -5,7 +5,6 @@ use alloc::collections::BTreeMap;
 
 use crate::bytes::Malformed;
 use crate::command::{self, Scope};
-use crate::config::planted;
 use crate::context::{Arrival, Context, Origin, Receiver, Request};
 use crate::eventual::uses_keys;
 use crate::ids::{NodeId, PartitionId, Term};
@@ -66,10 +65,9 @@ impl Inbox {
         }
         let fate = readiness.fate();
         let is_late = fate == Fate::Done && context.now.wall >= command.until;
-        let is_late = planted!(is_late, context.config.bug, LateCommandTaken => false);
         let fate = if is_late { Fate::Busy } else { fate };
         let receiver = self.receivers.entry(from).or_default();
-        let (id, fate) = match receiver.arrive((life, attempt), place, context.config.bug) {
+        let (id, fate) = match receiver.arrive((life, attempt), place) {
             Arrival::Next if fate == Fate::Done => {
                 receiver.take(id);
                 let next = context.now.mono.plus(context.config.timing.resend_every);

@@ -6,7 +6,7 @@
 //! later commands of its own client wait with it.
 
 use crate::command::accessed_by;
-use crate::config::{Timing, planted};
+use crate::config::Timing;
 use crate::context::{Context, Request, always_answers_ok, writes};
 use crate::crdt::Receiving;
 use crate::eventual::EventualReplica;
@@ -100,7 +100,6 @@ impl Hold {
         });
         // A node that has forwarded the write must not lose its patience.
         let most = Span(context.config.timing.patience.0 / 2);
-        planted!(meets_expired, context.flaw, LaggingReplicaEndsKeys => false)
-            && now.mono.since(*self.since.get_or_insert(now.mono)) < most
+        meets_expired && now.mono.since(*self.since.get_or_insert(now.mono)) < most
     }
 }

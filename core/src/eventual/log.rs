@@ -107,7 +107,7 @@ impl Log {
     /// Appends a batch of this replica.
     pub(super) fn append_own(&mut self, batch: &BatchBytes<'_>, context: &mut Context<'_>) {
         self.append_batch(batch, context);
-        #[cfg(feature = "planted")]
+        #[cfg(feature = "simulation")]
         context.out.batches.push((self.id, batch.as_ref().to_vec()));
     }
 

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::Spec;
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::{
     Context, Origin, Probes, Request, Unanswered, Written, always_answers_ok, writes,
 };
@@ -199,7 +199,7 @@ impl Outbox {
         self.homeward += usize::from(needs_home);
         context.sessions.room.take(args.len());
         let until = context.now.mono.plus(context.config.timing.patience);
-        let is_harmless =
+        let is_repeatable =
             matches!(level, Ack::Local | Ack::Reachable) && always_answers_ok(spec, &request.args);
         let is_in_doubt = false;
         let is_done = false;
@@ -213,7 +213,7 @@ impl Outbox {
             args,
             until,
             is_in_doubt,
-            is_repeatable: planted!(is_harmless, context.config.bug, TakenWriteRepeated => writes(spec)),
+            is_repeatable,
             is_done,
         };
         if self.items.is_empty() {

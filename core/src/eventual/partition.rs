@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::{self, LongResult};
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
@@ -66,11 +66,11 @@ impl EventualPartition {
         if refuse(self.id, request, context) {
             return;
         }
-        let needs_home = home::is_needed(request, level, context);
+        let needs_home = home::is_needed(request, level);
         if needs_home {
             self.home_until = context.now.mono.plus(home::STAY);
         }
-        let runs = |it: &EventualReplica| it.serves(context.config) && it.has_time(context.config);
+        let runs = |it: &EventualReplica| it.serves() && it.has_time(context.config);
         if self.outbox.is_empty()
             && !is_too_slow(context.config.node, self.id, context)
             && self.replica.as_ref().is_some_and(runs)
@@ -135,7 +135,7 @@ impl EventualPartition {
         {
             return way;
         }
-        let serves = self.replica.as_ref().is_some_and(|it| it.serves(context.config));
+        let serves = self.replica.as_ref().is_some_and(EventualReplica::serves);
         // Another node answers sooner than a disk that hangs.
         let looks =
             context.begun && (!serves || is_too_slow(context.config.node, self.id, context));
@@ -153,7 +153,7 @@ impl EventualPartition {
             return Some(Way::Unknown);
         }
         let is_slow = is_too_slow(context.config.node, self.id, context);
-        let replica = self.replica.as_ref().filter(|it| it.serves(context.config) && !is_slow);
+        let replica = self.replica.as_ref().filter(|it| it.serves() && !is_slow);
         let serves = replica.is_some_and(|it| !self.is_retiring && !it.steps_aside(context));
         let way = self.choice.home(self.id, serves, context)?;
         // The home has to get the earlier writes of this node first.
@@ -186,9 +186,6 @@ impl EventualPartition {
                         .as_mut()
                         .is_some_and(|it| it.holds(&request, item.needs_home, context))
                     {
-                        if planted!(HeldWriteDelaysAll, context.flaw) {
-                            return false;
-                        }
                         self.outbox.defer(context);
                         continue;
                     }
@@ -206,7 +203,7 @@ impl EventualPartition {
             Way::Unknown => {}
         }
         let waits_here = way == Way::Here || (way == Way::Deserted && self.replica.is_some());
-        let serves = self.replica.as_ref().is_some_and(|it| it.serves(context.config));
+        let serves = self.replica.as_ref().is_some_and(EventualReplica::serves);
         let awaits_home = way == Way::Unknown && serves && self.is_in_ring(context);
         if !waits_here && !awaits_home {
             self.outbox.fail_overdue(self.id, context);
@@ -257,7 +254,7 @@ impl EventualPartition {
     ) -> Result<(), Malformed> {
         let config = context.config;
         let mut buffer = ArgsBuffer::default();
-        let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
+        let takes = |replica: &&mut EventualReplica| replica.serves() && !self.is_retiring;
         let replica = self.replica.as_mut().filter(takes);
         if command.args.is_empty() {
             // The engine had no room for them.
@@ -266,7 +263,7 @@ impl EventualPartition {
             return Ok(());
         }
         let request = inbox::open(from, command, &mut buffer)?;
-        let needs_home = home::is_needed(&request, command.level, context);
+        let needs_home = home::is_needed(&request, command.level);
         let readiness = match replica {
             None => Readiness::Absent,
             Some(replica) if needs_home && replica.steps_aside(context) => Readiness::Absent,
@@ -464,7 +461,7 @@ impl EventualPartition {
             (Eventual::Synced(synced), _) => self.on_synced(synced, context),
             (Eventual::Command(command), _) => self.on_command(from, &command, context)?,
             (Eventual::AskPiece { comparison, source, ask }, replica) => {
-                let crdt = replica.as_mut().map(|replica| replica.as_source(from, context));
+                let crdt = replica.as_mut().map(|replica| replica.as_source(context));
                 let asked = Asked { from, comparison, source, ask };
                 self.sent_pieces.answer(self.id, asked, crdt, context)?;
             }
@@ -555,7 +552,7 @@ impl EventualPartition {
         }
         if let Some(replica) = &mut self.replica {
             replica.catch_up(context);
-            if replica.serves(context.config) {
+            if replica.serves() {
                 self.stands_in = false;
                 self.choice.note_service();
             }

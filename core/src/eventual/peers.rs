@@ -6,7 +6,6 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::dots::Seen;
 use crate::eventual::log::BatchBytes;
@@ -305,8 +304,7 @@ impl RowPeers {
         };
         let row = context.ring.row(id);
         let mut lacking = self.list.iter().filter(|peer| !peer.has(sequence) && peer.counts(row));
-        let awaits = lacking.any(|peer| peer.skipped.is_none() && !is_lost(peer.node));
-        planted!(awaits, context.flaw, ReachableIsLocal => false)
+        lacking.any(|peer| peer.skipped.is_none() && !is_lost(peer.node))
     }
 
     /// Such a write is acknowledged. Later ones wait for no peer that lacks it.

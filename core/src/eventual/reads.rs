@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
-use crate::config::planted;
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
@@ -22,14 +21,10 @@ pub(super) fn read(
 ) -> Option<Box<LongCommand>> {
     let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
     let found = Cell::new(Found::default());
-    let mut now = context.now.wall;
-    if planted!(EventualClockCoarse, context.flaw) {
-        now.0 -= now.0 % 1_000;
-    }
+    let now = context.now.wall;
     let steps = context.config.limits.steps;
-    let bug = context.config.bug;
     let chance = context.chance.bits();
-    let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
+    let reading = Reading { log: now, clock: now, chance, found: &found, steps };
     let mut bytes = core::mem::take(context.scratch);
     bytes.clear();
     let most = context.config.limits.result_bytes;

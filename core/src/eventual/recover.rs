@@ -4,13 +4,13 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::crdt::{Crdt, Loading};
 use crate::dots::Actor;
 use crate::event::Event;
 use crate::eventual::snapshot::Snapshots;
-use crate::ids::{Index, Life, PartitionId, Term};
+use crate::ids::{Index, Life, PartitionId};
 use crate::rng::Chance;
 use crate::store::Pass;
 use crate::wal::RecoveredPartition;
@@ -33,10 +33,7 @@ impl Recovered {
     pub(super) fn create(id: PartitionId, context: &mut Context<'_>) -> Self {
         // The log now calls the partition damaged, until it is filled.
         context.wal.clear(id, &mut context.out.disk);
-        let actor = new_actor(context.config, (context.life, context.chance));
-        if planted!(ActorOutlivesRestart, context.config.bug) {
-            context.wal.hard_state(id, Term(actor.0), None);
-        }
+        let actor = new_actor(context.life, context.chance);
         context.out.events.push(Event::ReplicaCreated { partition: id });
         Self::empty(context.config, actor)
     }
@@ -135,17 +132,13 @@ impl Restore {
         self,
         found: &RecoveredPartition,
         config: &EngineConfig,
-        run: (Life, &mut Chance),
+        (life, chance): (Life, &mut Chance),
     ) -> Option<Recovered> {
-        let actor = planted!(new_actor(config, run), config.bug, ActorOutlivesRestart => {
-            Actor(found.hard_state.0.0)
-        });
+        let actor = new_actor(life, chance);
         let mut read = Recovered { is_filled: !found.damaged, ..self.read };
         if !self.is_whole || !found.beyond.is_empty() || !read.is_decoded {
             // `seen` would call the lost records removed, and so remove them from all peers.
-            if planted!(true, config.bug, SalvageKeepsSeen => false) {
-                read.crdt.forget_seen();
-            }
+            read.crdt.forget_seen();
             read.is_filled = false;
             read.snapshots = Snapshots::salvage();
         } else if config.accept_loss && found.damaged && found.snapshot.is_some() {
@@ -158,6 +151,6 @@ impl Restore {
 }
 
 /// The identity of a writer (R1). The life keeps it new even if a driver repeats its seed.
-pub(super) fn new_actor(config: &EngineConfig, (life, chance): (Life, &mut Chance)) -> Actor {
-    Actor(planted!(chance.bits() ^ life.0, config.bug, ActorIsNodeNumber => config.node.0.into()))
+pub(super) fn new_actor(life: Life, chance: &mut Chance) -> Actor {
+    Actor(chance.bits() ^ life.0)
 }

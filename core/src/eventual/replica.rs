@@ -14,7 +14,7 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader};
 use crate::command::LongCommand;
 use crate::command::connection::{EventualFacts, EventualState};
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::{Context, Origin, Request, writes};
 use crate::crdt::{Crdt, Verified};
 use crate::dots::{Actor, Seen};
@@ -124,8 +124,8 @@ impl EventualReplica {
     }
 
     /// Whether it answers for all keys of the partition.
-    pub(super) fn serves(&self, config: &EngineConfig) -> bool {
-        self.standing.serves(config)
+    pub(super) fn serves(&self) -> bool {
+        self.standing.serves()
     }
 
     /// The first node of its row that does so and is heard. Those of the target come first.
@@ -138,7 +138,7 @@ impl EventualReplica {
     ) -> Option<NodeId> {
         row.target.iter().copied().chain(row.leavers()).find(|&node| {
             if node == config.node {
-                return self.serves(config);
+                return self.serves();
             }
             peers.seems_fit(node, now)
                 && self.peers.iter().any(|peer| peer.node() == node && peer.seems_to_serve(row))
@@ -192,7 +192,7 @@ impl EventualReplica {
 
     /// Whether the whole target is filled, as far as this replica has heard.
     pub(super) fn is_target_filled(&self, context: &Context<'_>) -> bool {
-        self.serves(context.config) && self.peers.is_target_filled(context.ring.row(self.id))
+        self.serves() && self.peers.is_target_filled(context.ring.row(self.id))
     }
 
     /// The receivers of the answers that it holds back.
@@ -229,7 +229,7 @@ impl EventualReplica {
     fn follow_failover(&mut self, context: &Context<'_>) {
         let lags =
             lags(&self.peers, &self.rounds, context) || home::was_paused(&self.peers, context);
-        let serves = self.serves(context.config);
+        let serves = self.serves();
         self.failover.follow(context.ring.row(self.id), serves, lags, context);
     }
 
@@ -324,7 +324,7 @@ impl EventualReplica {
         let mut reader = Reader::new(summary.seen);
         let seen = Seen::take(&mut reader)?;
         reader.end()?;
-        let is_thorough = self.peers.note_summary(from, summary.head, self.serves(context.config));
+        let is_thorough = self.peers.note_summary(from, summary.head, self.serves());
         if !self.standing.is_leaving() {
             self.rounds.offer(
                 from,
@@ -339,11 +339,8 @@ impl EventualReplica {
     }
 
     /// Its records, as a piece for another replica has to list them: without an open batch.
-    pub(super) fn as_source(&mut self, to: NodeId, context: &mut Context<'_>) -> &Crdt {
+    pub(super) fn as_source(&mut self, context: &mut Context<'_>) -> &Crdt {
         self.close_batch(context);
-        if planted!(SeenTakenFromEnd, context.config.bug) {
-            self.send_summary(to, context);
-        }
         &self.crdt
     }
 
@@ -367,7 +364,6 @@ impl EventualReplica {
         let from = offer.from;
         let SummaryHead { actor, last, wall, filled, leaving, .. } = offer.head;
         let row = context.ring.row(self.id);
-        let bug = context.config.bug;
         let event = Event::Merged { partition: self.id, node: from, actor, last, whole: is_whole };
         context.out.events.push(event);
         let merged = Merged { wall, seen: offer.seen, log_bytes: self.log.bytes() };
@@ -379,11 +375,8 @@ impl EventualReplica {
             self.peers.hasten_all();
         }
         if leaving && row.target.contains(&context.config.node) {
-            assert!(is_whole || planted!(ReceiptBySeen, bug), "a leaving replica is compared");
+            assert!(is_whole, "a leaving replica is compared");
             let receipt = Eventual::Receipt(Receipt { epoch: row.epoch, actor, last });
-            if planted!(ReceiptBeforeSync, bug) {
-                context.send_eventual(from, self.id, receipt);
-            }
             self.log.sync(context);
             self.log.promise(from, receipt);
         }
@@ -413,7 +406,7 @@ impl EventualReplica {
 impl EventualReplica {
     /// Follows the row in the ring.
     pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
-        self.crdt.follow(context.ring.level(), context.flaw);
+        self.crdt.follow(context.ring.level());
         self.peers.follow(context.ring.row(self.id), context.config.node);
         self.sweeper.follow_ring(&self.rounds, self.log.bytes(), context);
         if self.standing.keeps_corrupt(&self.peers, context) {
@@ -454,9 +447,7 @@ impl EventualReplica {
         self.crdt.finish_work();
         self.close_batch(context);
         self.waiters.lose_reports(self.id, context);
-        if !planted!(ActorOutlivesRestart, context.config.bug) {
-            self.crdt.set_actor(new_actor(context.config, (context.life, context.chance)));
-        }
+        self.crdt.set_actor(new_actor(context.life, context.chance));
         self.peers.forget_reports();
     }
 
@@ -554,7 +545,7 @@ impl EventualReplica {
             self.crdt.restore_floors(context.now.wall);
         }
         self.close_batch(context);
-        if !self.serves(config) {
+        if !self.serves() {
             self.sweeper.cancel();
         } else if self.has_room(config) {
             self.sweeper.sweep(

@@ -19,7 +19,6 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::config::{Bug, Flaw, planted};
 use crate::context::Context;
 use crate::crdt::{Crdt, Receiving};
 use crate::dots::Seen;
@@ -83,12 +82,9 @@ impl Rounds {
         context: &mut Context<'_>,
     ) {
         context.counts.eventual.rounds += 1;
-        let bug = context.config.bug;
         // A leaving replica is deleted once its summary is merged (R16), and a filling one may
         // serve from then on (R15). Both need equal digests or a comparison, and do not wait.
-        let is_leaving = head.leaving;
-        let is_leaving = planted!(is_leaving, bug, ReceiptBySeen => false);
-        let hurries = is_filling || is_leaving;
+        let hurries = is_filling || head.leaving;
         let compare_at = context.now.mono.plus(if hurries { Span(0) } else { BATCHES_TAKE });
         let is_thorough = is_thorough || hurries;
         let new = Offer { from, head, seen, is_thorough, is_routine: is_filling, compare_at };
@@ -139,7 +135,7 @@ impl Rounds {
         receiving: Receiving,
         context: &mut Context<'_>,
     ) -> Result<Vec<u8>, Malformed> {
-        match self.comparison.as_mut().filter(|it| it.is_named(from, number, context)) {
+        match self.comparison.as_mut().filter(|it| it.is_named(from, number)) {
             // A piece would have to finish a large write first, so a busy replica drops it.
             Some(comparison) if !crdt.is_busy() => comparison.take(piece, crdt, receiving, context),
             Some(_) | None => Ok(Vec::new()),
@@ -154,7 +150,7 @@ impl Rounds {
         ever: bool,
         context: &Context<'_>,
     ) {
-        match self.comparison.as_mut().filter(|it| it.is_named(from, number, context)) {
+        match self.comparison.as_mut().filter(|it| it.is_named(from, number)) {
             Some(_) if ever => self.comparison = None,
             Some(comparison) => comparison.wait_longer(context),
             None => {}
@@ -175,7 +171,7 @@ impl Rounds {
             self.comparison.iter_mut().for_each(|comparison| comparison.wait_longer(context));
             return None;
         }
-        let outcome = self.end_comparison(id, context).or_else(|| self.take_settled(crdt, context));
+        let outcome = self.end_comparison(id, context).or_else(|| self.take_settled(crdt));
         if let Some(outcome) = &outcome {
             add_seen(&outcome.offer.seen, crdt, log, context);
         } else {
@@ -195,20 +191,14 @@ impl Rounds {
         }
         // Only the `seen` of the summary that began the comparison is merged (R12). A later one may
         // name writes in ranges that were compared before.
-        let (mut offer, has_changed) = comparison.end(id, context);
-        if planted!(SeenTakenFromEnd, context.config.bug)
-            && let Some(later) = self.offers.iter().find(|later| later.from == offer.from)
-        {
-            offer.seen = later.seen.clone();
-        }
+        let (offer, has_changed) = comparison.end(id, context);
         Some(Outcome { offer, is_whole: true, has_changed })
     }
 
     /// Takes out a summary that needs no comparison.
-    fn take_settled(&mut self, crdt: &Crdt, context: &Context<'_>) -> Option<Outcome> {
-        let is_equal = |offer: &Offer| has_equal_records(crdt, offer, context.flaw);
-        let is_settled =
-            |offer: &Offer| is_equal(offer) || is_covered(crdt, offer, context.config.bug);
+    fn take_settled(&mut self, crdt: &Crdt) -> Option<Outcome> {
+        let is_equal = |offer: &Offer| has_equal_records(crdt, offer);
+        let is_settled = |offer: &Offer| is_equal(offer) || is_covered(crdt, offer);
         let at = self.offers.iter().position(is_settled)?;
         let offer = self.offers.remove(at);
         Some(Outcome { is_whole: is_equal(&offer), has_changed: false, offer })
@@ -229,9 +219,6 @@ impl Rounds {
             let mut offer = self.offers.remove(at);
             // Later writes explain the digests, so this comparison is only a precaution.
             offer.is_routine |= !offer.head.leaving && is_ahead(crdt, &offer);
-            if planted!(SeenTakenAtStart, context.config.bug) {
-                add_seen(&offer.seen, crdt, log, context);
-            }
             self.comparison = Some(Comparison::begin(offer, context));
         }
         if let Some(comparison) = &mut self.comparison {
@@ -259,18 +246,14 @@ impl Rounds {
 }
 
 /// Whether the sender of a summary had the same records as this replica, by their digests.
-fn has_equal_records(crdt: &Crdt, offer: &Offer, flaw: Flaw) -> bool {
-    let is_equal = offer.head.digest == crdt.digest();
-    planted!(is_equal, flaw, EqualDigestsCompared => false)
+fn has_equal_records(crdt: &Crdt, offer: &Offer) -> bool {
+    offer.head.digest == crdt.digest()
 }
 
 /// Whether `seen` alone lets a summary count as merged. Equal `seen` is not enough: with different
 /// digests, it shows that the records differ though no write is on its way.
-fn is_covered(crdt: &Crdt, offer: &Offer, bug: Bug) -> bool {
-    let is_covered = !offer.is_thorough && is_ahead(crdt, offer);
-    planted!(is_covered, bug, DigestIgnored => {
-        !offer.head.leaving && crdt.seen().is_superset(&offer.seen)
-    })
+fn is_covered(crdt: &Crdt, offer: &Offer) -> bool {
+    !offer.is_thorough && is_ahead(crdt, offer)
 }
 
 /// Whether a replica has seen all that a summary has, and more. Then later writes explain why the

@@ -6,7 +6,6 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::event::Event;
 use crate::eventual::peers::{RowPeer, RowPeers};
@@ -45,8 +44,8 @@ impl Standing {
     }
 
     /// Whether the replica answers for all keys of the partition.
-    pub(super) fn serves(&self, config: &EngineConfig) -> bool {
-        planted!(self.is_filled, config.bug, FillingReplicaAnswers => true) && !self.is_leaving
+    pub(super) fn serves(&self) -> bool {
+        self.is_filled && !self.is_leaving
     }
 
     /// The replica has all records that it can get. Returns whether that is news.
@@ -92,11 +91,8 @@ impl Standing {
 
     /// Whether a leaving replica still waits for a peer to give this receipt.
     pub(super) fn awaits(&self, peer: &RowPeer, needed: Receipt, context: &Context<'_>) -> bool {
-        let bug = context.config.bug;
         let counts = |given: &Receipt| {
-            given.actor == needed.actor
-                && planted!(given.epoch == needed.epoch, bug, ReceiptOfAnyEpoch => true)
-                && planted!(given.last == needed.last, bug, ReceiptOutlivesWrite => true)
+            given.actor == needed.actor && given.epoch == needed.epoch && given.last == needed.last
         };
         self.is_heir(peer, context) && !self.receipts.get(&peer.node()).is_some_and(counts)
     }
@@ -112,7 +108,7 @@ impl Standing {
             peers.iter().any(|peer| self.is_heir(peer, context))
                 && !peers.iter().any(|peer| self.awaits(peer, needed, context))
         };
-        self.is_leaving && planted!(has_receipts(), context.config.bug, LeavesAtOnce => true)
+        self.is_leaving && has_receipts()
     }
 
     /// Whether a peer has to take the records over. Corrupt replicas do not wait for each other.

@@ -5,7 +5,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::crdt::{Crdt, Keeps, Sweep, Swept};
 use crate::dots::Seen;
@@ -186,7 +185,6 @@ impl Sweeper {
         for peer in peers.iter() {
             let unsettled = log_bytes - peer.merged().map_or(0, |merged| merged.log_bytes);
             let is_too_much = unsettled > config.limits.unsettled_bytes;
-            let is_too_much = planted!(is_too_much, context.flaw, SweptEarlyWithoutNeed => true);
             if is_too_much && !context.peers.connected(peer.node()) {
                 is_early = true;
                 continue;
@@ -194,10 +192,8 @@ impl Sweeper {
             settled = settled.min(peer.merged().map_or(WallTime(0), |merged| merged.wall));
             seen_by_peers.push(peer.merged().map_or(&nothing, |merged| &merged.seen));
         }
-        let settled = planted!(settled, config.bug, SweptUnsettled => now);
         let expired = !self.absentees.list.is_empty()
             && log_bytes - self.absentees.log_bytes <= config.limits.unsettled_bytes;
-        let expired = planted!(expired, context.flaw, SweptWithoutAbsentee => false);
         let sweep = Sweep {
             now,
             settled,

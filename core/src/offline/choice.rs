@@ -7,12 +7,11 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{Extent, Survey};
-use crate::config::Flaw;
 use crate::ids::{Index, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::Partitioning;
 use crate::quorum::Config;
 use crate::raft::History;
-use crate::ring::{Ack, Member, NodeRole, Phase, Ring, State};
+use crate::ring::{Ack, Member, NodeRole, Phase, Ring};
 
 /// Where the keys of a partition come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,13 +64,12 @@ pub fn choose(ring: &Ring, surveys: &[(NodeId, &Survey)]) -> Vec<Choice> {
     let eventual = ring.eventual_partitioning().into_iter().flat_map(Partitioning::each_partition);
     // A ring does not learn of a stand-in that is cut off, nor whether a removed node has handed
     // over its writes.
-    let may_have_written = |(member, state): &&(Member, State)| {
+    let may_have_written = |member: &&Member| {
         member.role != NodeRole::Gateway
             && surveys.iter().all(|(at_hand, _)| *at_hand != member.node)
-            && !is_planted(Flaw::ExportIgnoresStandIns, surveys)
-            && !(*state == State::Out && is_planted(Flaw::ExportIgnoresRemovedNodes, surveys))
     };
-    let others = ring.members().iter().filter(may_have_written).map(|(member, _)| member.node);
+    let members = ring.members().iter().map(|(member, _)| member);
+    let others = members.filter(may_have_written).map(|member| member.node);
     let writers = |id| ring.row(id).nodes().chain(others.clone());
     let eventual = eventual.map(|id| Copies::of(id, surveys).choose_all(writers(id)));
     consensus.chain(eventual).collect()
@@ -121,10 +119,6 @@ pub fn nodes_in_format_1(surveys: &[(NodeId, &Survey)]) -> BTreeSet<NodeId> {
         nodes.insert(*node);
     }
     nodes
-}
-
-pub(super) fn is_planted(flaw: Flaw, surveys: &[(NodeId, &Survey)]) -> bool {
-    surveys.iter().any(|(_, survey)| flaw.active(survey.flaw))
 }
 
 pub(super) fn is_majority(nodes: &[NodeId], of: &[NodeId]) -> bool {

@@ -1,6 +1,6 @@
 //! Writes the first files of an engine, with snapshots of keys that exist already.
 
-use crate::config::{Bug, EngineConfig};
+use crate::config::EngineConfig;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::DiskBatch;
 use crate::quorum::Config;
@@ -30,7 +30,7 @@ impl Installation {
     ) -> Result<Self, E> {
         let EngineConfig { cluster, node, engine, engines, .. } = *config;
         let identity = Identity { cluster, node, engine, engines };
-        let empty = WalRecovery::new(identity, config.limits.segment_bytes, &[], Bug::None);
+        let empty = WalRecovery::new(identity, config.limits.segment_bytes, &[]);
         let (_, wal) = empty.finish(Beginning { peers, ..Beginning::default() });
         let mut this =
             Self { wal, disk: DiskBatch::default(), chunk_bytes: config.limits.chunk_bytes };

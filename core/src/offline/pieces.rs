@@ -2,10 +2,9 @@
 
 use core::cell::Cell;
 
-use super::choice::{choose_decisions, is_planted};
+use super::choice::choose_decisions;
 use super::{Content, Keys, Survey, Verdict};
 use crate::command::{Applied, Applying, Piece, Step};
-use crate::config::{Bug, Flaw};
 use crate::ids::{NodeId, PartitionId};
 use crate::resp::Reply;
 use crate::ring::Ring;
@@ -24,7 +23,6 @@ impl Keys {
         let Some(Locks { batch, .. }) = store.locks() else { return true };
         let choice = choose_decisions(ring, surveys);
         let decisions = choice.sources.first().and_then(|at| surveys[*at].1.decisions.as_ref());
-        let decisions = decisions.filter(|_| !is_planted(Flaw::ExportDropsPieces, surveys));
         let piece = decisions.map(|store| Piece::kept(store, id, batch)).unwrap_or_default();
         finish(store, &piece);
         !piece.is_empty() || choice.verdict == Verdict::Complete
@@ -36,7 +34,7 @@ pub(super) fn finish(store: &mut Store, piece: &[u8]) {
     let Locks { batch, at: now, version, .. } = store.locks().expect("the piece is for them");
     let version = version.max(store.changes().last());
     let visited = &Cell::new(0);
-    let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
+    let applying = Applying { now, version, steps: usize::MAX, visited };
     let applied = Step::Finish(batch, Piece(piece)).apply(applying, store, &mut Reply::nowhere());
     assert!(matches!(applied, Applied::Whole(_)), "there is no limit of steps");
 }

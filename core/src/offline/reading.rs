@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::format1;
 use crate::bytes::{Malformed, Reader};
 use crate::command::stored_ring;
-use crate::config::{Bug, EngineConfig, Flaw, SyncedEnd};
+use crate::config::{EngineConfig, SyncedEnd};
 use crate::crdt::{Crdt, Position};
 use crate::entry;
 use crate::event::Event;
@@ -110,15 +110,9 @@ pub struct Survey {
     pub(super) needed_peers: bool,
     /// The keys of its copy of partition 0, with the pieces of decided transactions.
     pub(super) decisions: Option<Box<Store>>,
-    pub(super) flaw: Flaw,
 }
 
 impl Survey {
-    /// See [`crate::Engine::plant`].
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.flaw = flaw;
-    }
-
     /// Adds the survey of another engine of the node.
     pub fn add(&mut self, mut other: Self) {
         self.ring = self.ring.take().into_iter().chain(other.ring).max_by_key(Ring::epoch);
@@ -206,7 +200,7 @@ impl Reading {
     ) -> Self {
         let EngineConfig { cluster, node, engine, engines, .. } = config;
         let identity = Identity { cluster, node, engine, engines };
-        let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, Bug::None);
+        let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         let wal = if format == Format::First { wal.of_format_1() } else { wal };
         let wal = if wanted.salvage { wal.salvaging() } else { wal };
         // Damage may have destroyed the engine's copy of the ring.
@@ -307,7 +301,7 @@ impl Collector {
         if !self.wanted.salvage {
             return;
         }
-        chunks.for_each(|chunk| self.chunk(id, chunk, false));
+        chunks.for_each(|chunk| self.chunk(id, chunk));
         if let Some((index, term, _)) = own.snapshot {
             self.end_snapshot(id, Some((index, term)));
         }
@@ -322,7 +316,7 @@ impl Loader for Collector {
         id <= PartitionId::MOST && !self.wanted.salvage
     }
 
-    fn chunk(&mut self, id: PartitionId, chunk: &[u8], _: bool) {
+    fn chunk(&mut self, id: PartitionId, chunk: &[u8]) {
         let format = self.format;
         let (partition, config) = self.partition(id, true);
         partition.is_sound &= partition.add_chunk(chunk, format, config).is_ok();

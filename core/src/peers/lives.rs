@@ -10,7 +10,6 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
-use crate::config::{Flaw, planted};
 use crate::ids::Life;
 
 /// The lives of its node that a disk has missed.
@@ -195,26 +194,22 @@ impl OwnLives {
         own: Life,
         latest: Life,
         report: Option<LivesReport>,
-        flaw: Flaw,
     ) -> Option<Missed> {
         self.has_heard_report |= report.is_some();
         let is_outlived = latest != own && latest.number() >= own.number();
         // The number of `own` is that of a segment, so it may lie far above the missed lives.
         let oldest = self.earlier.first().copied().unwrap_or(self.previous);
-        let oldest = planted!(oldest, flaw, RestartsHideLives => self.previous);
         let lacks = |life: Life| {
             let mut own_lives = self.earlier.iter().chain(&self.ended).chain([&Life(0), &own]);
             life.number() >= oldest.number() && own_lives.all(|it| *it != life)
         };
         let lacks_any = report.is_some_and(|report| lacks(latest) || lacks(report.before));
-        let lacks_any = planted!(lacks_any, flaw, SegmentsHideLives => false);
         let lacks_trusted = match report {
             Some(report) => {
                 lacks(report.trusted_before) || report.is_latest_trusted && lacks(latest)
             }
             None => lacks(latest),
         };
-        let lacks_trusted = planted!(lacks_trusted, flaw, TrustedLifeIgnored => false);
         let is_news = match self.missed {
             None => lacks_any,
             Some(Missed::Substitutes) => lacks_trusted,
@@ -285,7 +280,7 @@ mod tests {
 
     fn judge(lives: &mut OwnLives, present: u64, heard: &[Heard]) -> Option<Missed> {
         let (latest, heard) = hear(heard);
-        lives.judge(own(present), latest, OwnLives::default().report(&heard, true), Flaw::None)
+        lives.judge(own(present), latest, OwnLives::default().report(&heard, true))
     }
 
     #[test]
@@ -328,8 +323,8 @@ mod tests {
     fn without_a_report_only_the_present_life_is_compared() {
         let lives = &mut OwnLives::new(own(5), false);
         let latest = Life::new(6, 7);
-        assert_eq!(lives.judge(own(6), latest, None, Flaw::None), Some(Missed::TrustedLife));
-        assert_eq!(lives.judge(own(7), latest, None, Flaw::None), None);
+        assert_eq!(lives.judge(own(6), latest, None), Some(Missed::TrustedLife));
+        assert_eq!(lives.judge(own(7), latest, None), None);
     }
 
     #[test]

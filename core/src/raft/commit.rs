@@ -15,7 +15,6 @@
 //! is written. Then a loss of power may take a committed entry from a majority, and a later leader
 //! may lack it. A follower that still has the entry gives it up: see [`witness`](super::witness).
 
-use crate::config::{Bug, planted};
 use crate::ids::{Index, NodeId};
 use crate::raft::{Context, Journal, Leading, Progress, Raft};
 use crate::time::Instant;
@@ -29,13 +28,10 @@ impl Raft {
         if self.commit >= self.log.last() {
             return false;
         }
-        let bug = context.config.bug;
 
         // The newest configuration names the voters, even before it is committed. A joint one needs
         // a majority of the old voters and one of the new (Raft, section 6).
-        let config = self.config();
-        let config = planted!(config, bug, ConfigCountsLate => self.config_at(self.commit));
-        let agreed = config.agreed(bug, |node| self.reached(node, bug));
+        let agreed = self.config().agreed(|node| self.reached(node));
         if agreed <= self.commit {
             return false;
         }
@@ -46,24 +42,22 @@ impl Raft {
         // An earlier leader may answer reads until then, and would miss the writes of this one.
         let leases_are_over = context.now >= leading.hold_until;
         let may_commit = is_of_term && leases_are_over;
-        let may_commit = planted!(may_commit, bug, OldTermCommit => !is_of_term || leases_are_over);
         if !may_commit {
             return false;
         }
 
         self.commit = agreed.min(self.log.last());
         let leading = self.leading.as_mut().expect("it led a moment ago");
-        leading.note_committed(agreed, context.now, bug);
+        leading.note_committed(agreed, context.now);
         true
     }
 
     /// The last entry that a voter has on disk, as far as this leader may count it.
-    pub(super) fn reached(&self, node: NodeId, bug: Bug) -> Index {
+    pub(super) fn reached(&self, node: NodeId) -> Index {
         if node == self.me {
             // A leader sends entries while its own disk still writes them. So it counts itself only
             // for the entries that are on its disk (Ongaro's thesis, section 10.2.1).
-            let own = self.durable;
-            return planted!(own, bug, LeaderCountsUndurable => self.log.last());
+            return self.durable;
         }
         let leading = self.leading.as_ref().expect("only a leader counts");
         let known = leading.progress.iter().find(|follower| follower.node == node);
@@ -74,12 +68,11 @@ impl Raft {
 impl Leading {
     /// The entries up to `commit` are committed: renews the lease, and notes how long they took.
     #[inline]
-    fn note_committed(&mut self, commit: Index, now: Instant, bug: Bug) {
+    fn note_committed(&mut self, commit: Index, now: Instant) {
         while let Some((_, made_at)) = self.created.pop_front_if(|(index, _)| *index <= commit) {
             // A successor counts its wait from the arrival of the entry, which may be long before
             // the commit. Only the making of the entry is sure to be no later than that.
-            let lease_from = planted!(made_at, bug, LeaseFromAnswer => now);
-            self.lease_from = Some(lease_from);
+            self.lease_from = Some(made_at);
             // The wait for earlier leases says nothing about the speed of commits.
             let took = now.since(made_at.max(self.hold_until));
             self.commit_time = self.commit_time.max(Some(took));

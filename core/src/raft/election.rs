@@ -11,7 +11,6 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use crate::config::{Bug, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
@@ -86,9 +85,6 @@ impl Raft {
         if let Some(at) = self.campaign_at.as_mut().filter(|_| !self.barred) {
             *at = context.now.plus(Span(turn * (rank + 1)));
         }
-        if planted!(CrashEndsLease, context.flaw) {
-            self.foreign_at = Instant(0);
-        }
     }
 
     /// A node is heard again. With it there may be a majority, so a campaign makes sense again.
@@ -144,7 +140,7 @@ impl Raft {
         }
         // No majority could answer: the next campaign waits for `node_heard`.
         let is_heard = |node| node == self.me || context.peers.alive(node);
-        if !self.config().quorum(Bug::None, is_heard) {
+        if !self.config().quorum(is_heard) {
             self.campaign_at = None;
             return;
         }
@@ -172,9 +168,7 @@ impl Raft {
         self.electing.damaged_votes.clear();
         self.electing.votes.push(self.me);
         // A sole voter is a majority by itself.
-        let has_won = self.won(context);
-        let has_won = planted!(has_won, context.config.bug, NoPreVote => true);
-        if has_won {
+        if self.won() {
             self.stand(false, context);
         } else {
             self.request_votes(true, context);
@@ -186,7 +180,7 @@ impl Raft {
     fn is_election_under_way<J>(&self, context: &Context<'_, J>) -> bool {
         let is_voting_for_itself = self.role == Role::Candidate && !self.hard_state_is_durable();
         is_voting_for_itself
-            || self.is_saving_vote(context)
+            || self.is_saving_vote()
             || self.awaits_votes(context)
             || self.expected_candidate(context).is_some()
             || self.may_yet_win(context)
@@ -210,9 +204,7 @@ impl Raft {
         self.plan_campaign(context.config.timing.election_timeout, context);
         self.write_hard_state(context);
         context.events.push(Event::Campaigning { partition: self.partition, term: self.term });
-        let is_durable = self.hard_state_is_durable();
-        let is_durable = planted!(is_durable, context.config.bug, VoteBeforeDurable => true);
-        if is_durable {
+        if self.hard_state_is_durable() {
             self.ask_for_votes(context);
         }
     }
@@ -222,7 +214,7 @@ impl Raft {
         if !self.electing.votes.contains(&self.me) {
             self.electing.votes.push(self.me);
         }
-        if self.won(context) {
+        if self.won() {
             self.lead(context);
             return;
         }
@@ -244,8 +236,6 @@ impl Raft {
     }
 
     fn request_vote<J: Journal>(&self, to: NodeId, pre: bool, context: &mut Context<'_, J>) {
-        let is_ordered = self.electing.transferred;
-        let is_ordered = planted!(is_ordered, context.flaw, EveryVoteClaimsTransfer => true);
         let request = RequestVote {
             partition: self.partition,
             // A pre-vote asks about the term in which this replica would stand.
@@ -253,7 +243,7 @@ impl Raft {
             last: self.log.last(),
             last_term: self.log.last_term(),
             pre,
-            transfer: !pre && is_ordered,
+            transfer: !pre && self.electing.transferred,
             pair: self.config().is_in_pair(to),
         };
         message::send(context.sends, to.0, &Message::RequestVote(request));
@@ -310,7 +300,7 @@ impl Raft {
         if is_vote_of_term && self.role == Role::PreCandidate {
             self.resume_candidacy();
         }
-        if !self.counts_vote(vote, context.config.bug) {
+        if !self.counts_vote(vote) {
             return;
         }
         // The votes of damaged replicas count only in a pair, so they are kept apart.
@@ -319,7 +309,7 @@ impl Raft {
         if !votes.contains(&from) {
             votes.push(from);
         }
-        if self.won(context) {
+        if self.won() {
             if vote.pre { self.stand(false, context) } else { self.lead(context) }
         }
     }
@@ -343,7 +333,7 @@ impl Raft {
     }
 
     /// Whether a granted vote answers the present request, and this replica can still use it.
-    fn counts_vote(&self, vote: &RequestVoteReply, bug: Bug) -> bool {
+    fn counts_vote(&self, vote: &RequestVoteReply) -> bool {
         // A snapshot is about to replace the log, so this replica cannot lead.
         if self.installing {
             return false;
@@ -353,19 +343,18 @@ impl Raft {
         }
         // The voter may have chosen another candidate since a vote of an earlier term.
         let is_of_term = vote.term == self.term;
-        let is_of_term = planted!(is_of_term, bug, StaleVoteCounted => true);
         // A candidate counts its own vote once that is on disk, and asks for no other before.
         let has_asked = self.role == Role::Candidate && self.electing.votes.contains(&self.me);
         is_of_term && has_asked
     }
 
     /// Whether the votes elect this replica.
-    fn won<J: Journal>(&self, context: &Context<'_, J>) -> bool {
+    fn won(&self) -> bool {
         if self.is_blank() && self.role == Role::PreCandidate {
             // From the first term on, a majority decides. So all replicas must take part by then.
             return self.config().members().iter().all(|node| self.electing.votes.contains(node));
         }
-        self.config().elects(context.config.bug, &self.electing.votes, &self.electing.damaged_votes)
+        self.config().elects(&self.electing.votes, &self.electing.damaged_votes)
     }
 
     /// `TimeoutNow`: the leader transfers leadership to this replica, which stands at once and

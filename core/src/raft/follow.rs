@@ -3,7 +3,6 @@
 //! "On disk" does not always mean synced: see [`commit`](super::commit).
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::{Bug, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, Life, NodeId, Term};
 use crate::lineage::Lineage;
@@ -57,7 +56,6 @@ impl Raft {
         append: &AppendEntries<'_>,
         context: &mut Context<'_, J>,
     ) -> Result<(), Malformed> {
-        let bug = context.config.bug;
         if !self.follows(from, append.term, context) {
             // A late append of an earlier term does not show that the logs agree.
             self.tell_term(from, context);
@@ -67,7 +65,7 @@ impl Raft {
             self.contradict(from, append, context);
             return Ok(());
         }
-        if !self.has_previous_entry(append, bug) {
+        if !self.has_previous_entry(append) {
             self.refuse(from, append, context);
             return Ok(());
         }
@@ -79,7 +77,7 @@ impl Raft {
         if agreed >= self.commit {
             self.refused_in = None;
         }
-        self.take_commit(append.commit, context.now, bug);
+        self.take_commit(append.commit, context.now);
 
         // The next acknowledgement returns the round, which confirms the leader for its reads.
         self.following.round = self.following.round.max(append.round);
@@ -94,27 +92,23 @@ impl Raft {
     /// The consistency check (Raft, section 5.3): whether this log has the entry that the append
     /// follows. Two logs with the same term at an index are the same up to that index.
     #[inline]
-    fn has_previous_entry(&self, append: &AppendEntries<'_>, bug: Bug) -> bool {
+    fn has_previous_entry(&self, append: &AppendEntries<'_>) -> bool {
         // Memory drops only committed entries, so the leader has the same.
         if append.previous < self.log.before() {
             return true;
         }
-        let held = self.log.term(append.previous);
-        let is_same = held == Some(append.previous_term);
+        let is_same = self.log.term(append.previous) == Some(append.previous_term);
         // Old copies of disks may have used the same term again.
         let is_other_term =
             |_| self.has_other_entry(append.previous, append.previous_term, append.origin);
-        let is_same = is_same && !append.origin.is_some_and(is_other_term);
-        planted!(is_same, bug, PreviousTermIgnored => held.is_some())
+        is_same && !append.origin.is_some_and(is_other_term)
     }
 
     /// Takes the leader's commit index, as far as this log is known to be the leader's. Entries
     /// after that may be left from another leader, and so differ from the committed ones.
     #[inline]
-    fn take_commit(&mut self, leader_commit: Index, now: Instant, bug: Bug) {
-        let bound = self.following.agreed;
-        let bound = planted!(bound, bug, CommitUnbounded => self.log.last());
-        self.commit = self.commit.max(leader_commit.min(bound));
+    fn take_commit(&mut self, leader_commit: Index, now: Instant) {
+        self.commit = self.commit.max(leader_commit.min(self.following.agreed));
         if leader_commit > self.following.leader_commit {
             self.following.leader_commit = leader_commit;
             self.following.leader_commit_at = now;
@@ -171,11 +165,10 @@ impl Raft {
     ///
     /// An overruled replica drops all entries behind the snapshot, even those that a majority has
     /// synced long ago. Its leader has these, and so has every log with an entry of that leader.
-    pub(crate) fn next_vote_floor(&self, bug: Bug) -> Term {
+    pub(crate) fn next_vote_floor(&self) -> Term {
         let committed = self.log.term(self.commit).unwrap_or_default();
         let committed = self.overruled_in.unwrap_or_default().max(committed);
-        let floor = self.vote_floor.max(committed);
-        planted!(floor, bug, OverruledVotes => Term(0))
+        self.vote_floor.max(committed)
     }
 
     /// Whether entries are missing here that this replica once had.
@@ -241,15 +234,9 @@ impl Raft {
             // The leader's lease may come to rest on this entry.
             self.foreign_at = context.now;
         }
-        // Entries after these stay: the append may be a late one.
-        let bug = context.config.bug;
-        let overlaps = !append.entries.is_empty();
-        if planted!(TruncateOnOverlap, bug) && overlaps && index < self.log.last() {
-            self.log.truncate(index);
-            self.durable = self.durable.min(index);
-        }
-        // Those later entries may also be left from another leader, so they do not count as shared.
-        Ok(Some(planted!(index, bug, AckOwnLast => self.log.last())))
+        // Entries after these stay: the append may be a late one. They may also be left from
+        // another leader, so they do not count as shared.
+        Ok(Some(index))
     }
 
     /// Drops the entry at `index` and all behind it: the leader has another one there.
@@ -320,20 +307,15 @@ impl Raft {
         if self.refuses_leader() {
             return;
         }
-        let bug = context.config.bug;
         // The leader may commit on the strength of this reply, so only entries on disk count.
-        let durable = self.durable;
-        let durable = planted!(durable, bug, AckBeforeDurable => self.log.last());
-        let damaged = self.damaged;
-        let damaged = planted!(damaged, bug, DamagedVotes => false);
         let reply = AppendReply {
             partition: self.partition,
             term: self.term,
             life: context.life,
-            matched: self.following.agreed.min(durable),
+            matched: self.following.agreed.min(self.durable),
             commit: self.commit,
             round: self.following.round,
-            damaged,
+            damaged: self.damaged,
         };
         message::send(context.sends, leader.0, &Message::AppendReply(reply));
     }
@@ -348,11 +330,9 @@ impl Raft {
         context: &Context<'_, J>,
     ) {
         let index = last.index;
-        let bug = context.config.bug;
-        self.vote_floor = self.next_vote_floor(bug);
+        self.vote_floor = self.next_vote_floor();
         let overruled = self.overruled_in.take().is_some();
-        let may_lose = planted!(overruled, bug, SnapshotDropsNewer => true);
-        assert!(index > self.commit || may_lose, "a snapshot may not take committed entries back");
+        assert!(index > self.commit || overruled, "a snapshot may not take committed entries back");
         assert!(self.role != Role::Leader, "no snapshot replaces a leader's log");
         self.refused_in = None;
         self.log = Log::after_snapshot(last, lineage);
@@ -367,10 +347,8 @@ impl Raft {
 
     /// Whether a snapshot of this term's leader should replace the log. That is needless if its
     /// last entry is committed here. If the log holds that entry, it is committed from now on.
-    pub(crate) fn snapshot_is_news(&mut self, index: Index, term: Term, bug: Bug) -> bool {
-        let overruled = self.overruled();
-        let held = self.log.term(index);
-        if planted!(overruled, bug, SnapshotDropsNewer => overruled || held.is_some()) {
+    pub(crate) fn snapshot_is_news(&mut self, index: Index, term: Term) -> bool {
+        if self.overruled() {
             return true;
         }
         if index <= self.commit {
@@ -381,7 +359,7 @@ impl Raft {
         }
         // The log holds all that the snapshot does. It stays, because the entries after the
         // snapshot may be acknowledged already (Raft, figure 13).
-        if held == Some(term) {
+        if self.log.term(index) == Some(term) {
             self.commit = index;
             self.following.agreed = self.following.agreed.max(index);
             self.following.reply_due = true;

@@ -19,7 +19,6 @@ use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::planted;
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, Life, NodeId};
 use crate::lineage::Lineage;
@@ -139,7 +138,7 @@ impl Raft {
     pub(crate) fn clear_for_deletion<J: Journal>(&mut self, context: &mut Context<'_, J>) -> bool {
         let has_agreed = self.leader.is_some() && self.following.agreed >= self.commit;
         let is_checked = compares(context) && self.commit > Index(0) && !has_agreed;
-        if !planted!(is_checked, context.flaw, MovedAwayUnchecked => false) {
+        if !is_checked {
             return true;
         }
         let own = self.history(context.peers);
@@ -264,7 +263,6 @@ impl Raft {
         refused.take_if(|(leader, life)| is_settled || !runs(*leader, *life));
 
         let rival = self.rival(peers).filter(|_| !skips_syncs(context));
-        let rival = planted!(rival, context.flaw, SecondHistoryServes => None);
         let was_stopped = core::mem::replace(&mut self.histories.is_stopped, rival.is_some());
         let Some(node) = rival else { return };
         if !was_stopped {
@@ -325,8 +323,7 @@ impl Raft {
     /// Whether this log lacks a committed entry of the history that an unclean election keeps.
     pub(super) fn lacks_kept_history<J>(&self, context: &Context<'_, J>) -> bool {
         let own = self.history(context.peers);
-        let lacks = compares(context) && !self.is_salvaged() && !own.holds(self.kept(&own));
-        planted!(lacks, context.flaw, HigherTermIsKept => false)
+        compares(context) && !self.is_salvaged() && !own.holds(self.kept(&own))
     }
 
     /// The place of this replica, if its partition has two histories and it has one of them.

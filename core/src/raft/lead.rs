@@ -4,7 +4,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message};
@@ -157,16 +157,13 @@ impl Raft {
         reply: &AppendReply,
         context: &mut Context<'_, J>,
     ) {
-        let bug = context.config.bug;
         // The term of this leader is over (Raft, section 5.1).
         if reply.term > self.term {
             self.follow(reply.term, StepDown::HigherTerm, context);
             return;
         }
         // A reply of an earlier term is about entries that may have been replaced since.
-        let is_stale = reply.term < self.term;
-        let is_stale = planted!(is_stale, bug, StaleAckCounted => false);
-        if is_stale {
+        if reply.term < self.term {
             return;
         }
         let last = self.log.last();
@@ -176,10 +173,8 @@ impl Raft {
         };
         let follower = &mut leading.progress[at];
 
-        let awaits_repair = follower.awaits_repair(reply.matched);
-        let awaits_repair = planted!(awaits_repair, bug, DeletedReplicaAcks => false);
-        let damaged = reply.damaged || awaits_repair;
-        if !follower.hears(reply.life, damaged, last, bug) {
+        let damaged = reply.damaged || follower.awaits_repair(reply.matched);
+        if !follower.hears(reply.life, damaged, last) {
             return;
         }
         follower.acknowledge(reply, damaged, context.now);
@@ -223,7 +218,7 @@ impl Raft {
 
         // A refusal acknowledges no entry, so it cannot show that a repair is done.
         let damaged = refusal.damaged || follower.awaits_repair(Index(0));
-        if !follower.hears(refusal.life, damaged, last, context.config.bug) {
+        if !follower.hears(refusal.life, damaged, last) {
             return;
         }
 
@@ -264,7 +259,7 @@ impl Raft {
     /// one may lead by now (`CheckQuorum`: Ongaro's thesis, section 6.2).
     pub(crate) fn check_quorum<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         let is_connected = |node| node == self.me || context.peers.connected(node);
-        if self.role == Role::Leader && !self.config().quorum(Bug::None, is_connected) {
+        if self.role == Role::Leader && !self.config().quorum(is_connected) {
             // Others may still hear this node, and wait for it in vain.
             self.resign(StepDown::NoQuorum, context);
         }
@@ -272,14 +267,13 @@ impl Raft {
 
     /// Sends each follower the entries that it lacks, at the end of a turn.
     pub(crate) fn send_appends<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        self.judge_repairs(context.config.bug);
+        self.judge_repairs();
         let Some(mut leading) = self.leading.take() else {
             return;
         };
         let round = leading.round;
         // Learners wait for the first commit: see the invariants of `membership`.
         let to_all = leading.has_committed();
-        let to_all = planted!(to_all, context.config.bug, LearnerGetsNewTerm => true);
         let notices_are_due = leading.notices.are_due(context.now);
         let mut owes_notices = false;
         for follower in &mut leading.progress {
@@ -288,7 +282,7 @@ impl Raft {
                 owes_notices |= self.send_notice(follower, round, notices_are_due, context);
             }
         }
-        leading.notices.plan(owes_notices, context.now, context.flaw);
+        leading.notices.plan(owes_notices, context.now);
         self.transfer_if_ready(&mut leading, context);
         self.leading = Some(leading);
     }
@@ -350,7 +344,6 @@ impl Raft {
             return false;
         }
         let has_company = context.sends.len(follower.node.0) > 0;
-        let has_company = planted!(has_company, context.flaw, ReplyLeavesWithoutNotice => false);
         let has_readers = context.now < follower.has_readers_until;
         let waits = !is_due && !has_company && !has_readers;
         if !waits {
@@ -497,7 +490,7 @@ impl Raft {
         let may_succeed = |other: &Progress| {
             heard(other.node) && !other.barred && self.config().is_voter(other.node)
         };
-        self.config().quorum(Bug::None, heard) && !leading.progress.iter().any(may_succeed)
+        self.config().quorum(heard) && !leading.progress.iter().any(may_succeed)
     }
 
     /// The lowest `matchIndex` of the followers that get entries. None needs those before it.

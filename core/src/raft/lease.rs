@@ -21,7 +21,7 @@
 //! **Invariant: a leader uses no longer lease than any successor waits for.** A successor has the
 //! committed configuration, and may have the newest one. So the shorter of their leases counts.
 
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::EngineConfig;
 use crate::ids::{Index, NodeId};
 use crate::quorum::Config;
 use crate::raft::{Context, Raft};
@@ -30,16 +30,13 @@ use crate::time::{Instant, Span};
 impl Raft {
     /// Whether this leader may answer reads from its applied state, without a message.
     #[inline(always)]
-    pub(crate) fn lease_holds(&self, now: Instant, config: &EngineConfig, flaw: Flaw) -> bool {
+    pub(crate) fn lease_holds(&self, now: Instant, config: &EngineConfig) -> bool {
         let Some(leading) = self.leading.as_ref() else {
             return false;
         };
-        let bug = config.bug;
 
         // The only member has no successor, so its lease never ends.
-        let is_endless = self.config().is_alone();
-        let is_endless = planted!(is_endless, bug, ReadWithoutLease => true);
-        if is_endless {
+        if self.config().is_alone() {
             return leading.has_committed();
         }
 
@@ -48,9 +45,7 @@ impl Raft {
         // elected a successor unnoticed. A transfer lasts for at least an election timeout after
         // that order, so the lease from before it has run out by then. That is true only if
         // `Timing::lease` is at most the election timeout, which the driver has to ensure.
-        let is_suspended = leading.transferring();
-        let is_suspended = planted!(is_suspended, bug, ReadsAfterOrder => false);
-        if is_suspended {
+        if leading.transferring() {
             return false;
         }
 
@@ -61,7 +56,7 @@ impl Raft {
         };
         // This node's setting limits the lease. So does the length in the log, because a successor
         // waits only for that long, and by a clock that may run faster.
-        age < config.timing.lease && Self::with_drift(age, config) <= self.logged_lease(flaw)
+        age < config.timing.lease && Self::with_drift(age, config) <= self.logged_lease()
     }
 
     /// When the leases of all earlier leaders are over, for a replica that has just been elected.
@@ -69,10 +64,7 @@ impl Raft {
     pub(super) fn end_of_earlier_leases<J>(&self, context: &Context<'_, J>) -> Instant {
         // A leader suspends its lease before it sends `TimeoutNow`, until that lease has run out.
         let is_suspended = self.electing.transferred;
-        let is_suspended = planted!(is_suspended, context.flaw, TransferAwaitsLease => false);
-        let are_over = self.config().is_alone() || is_suspended;
-        let are_over = planted!(are_over, context.config.bug, NoCommitWait => true);
-        if are_over {
+        if self.config().is_alone() || is_suspended {
             return context.now;
         }
         // The lease of another node rests on a committed entry, which was here by `foreign_at`.
@@ -83,17 +75,13 @@ impl Raft {
     /// may have had other settings, so those of this node count only if the log names no length.
     fn longest_lease(&self, config: &EngineConfig) -> Span {
         let logged = self.configs.longest_lease(self.commit);
-        let is_known = logged > Span(0);
-        let is_known = planted!(is_known, config.bug, LeaseBySettings => false);
-        if is_known { logged } else { Self::with_drift(config.timing.lease, config) }
+        if logged > Span(0) { logged } else { Self::with_drift(config.timing.lease, config) }
     }
 
     /// How long each successor waits, at least.
-    pub(crate) fn logged_lease(&self, flaw: Flaw) -> Span {
+    pub(crate) fn logged_lease(&self) -> Span {
         let newest = self.config().lease;
-        let is_committed = self.configs.last() <= self.commit;
-        let is_committed = planted!(is_committed, flaw, LongerLeaseUncommitted => true);
-        if is_committed {
+        if self.configs.last() <= self.commit {
             return newest;
         }
         // A successor may have the newest configuration, or only the committed one.
@@ -104,7 +92,6 @@ impl Raft {
     pub(crate) fn with_drift(span: Span, config: &EngineConfig) -> Span {
         // The drift counts twice: this clock may be slow while the other one is fast.
         let drift = span.0 / 1_000_000 * config.timing.drift_ppm * 2 + 1;
-        let drift = planted!(drift, config.bug, LeaseForgetsDrift => 0);
         Span(span.0 + drift)
     }
 
@@ -118,8 +105,7 @@ impl Raft {
     pub(crate) fn with_lease(&self, lease: Span, config: &EngineConfig) -> Option<Config> {
         let present = self.config();
         let lease = Self::with_drift(lease, config);
-        let is_due =
-            present.lease != lease && !present.is_joint() && self.may_reconfigure(Bug::None);
+        let is_due = present.lease != lease && !present.is_joint() && self.may_reconfigure();
         is_due.then(|| Config { lease, ..present.clone() })
     }
 
@@ -148,6 +134,6 @@ impl Raft {
             let known = leading.progress.iter().find(|follower| follower.node == node);
             Index(known.map_or(0, |follower| follower.round))
         };
-        self.config().agreed(Bug::None, reached).0
+        self.config().agreed(reached).0
     }
 }

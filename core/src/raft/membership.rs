@@ -17,7 +17,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, planted};
 use crate::ids::{Epoch, Index, NodeId};
 use crate::message::{self, Message};
 use crate::peers::Peers;
@@ -35,8 +34,7 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) -> Option<Config> {
         let config = self.config();
-        let bug = context.config.bug;
-        if !self.may_reconfigure(bug) {
+        if !self.may_reconfigure() {
             return None;
         }
         // A change that has begun is finished first, whatever the target is by now.
@@ -45,9 +43,7 @@ impl Raft {
         }
         // New nodes begin as learners, so that no commit waits while they catch up (Ongaro's
         // thesis, section 4.2.1).
-        let is_new = epoch > config.epoch;
-        let is_new = planted!(is_new, bug, OldTargetFollowed => epoch != config.epoch);
-        if is_new {
+        if epoch > config.epoch {
             let learners = target.iter().copied().filter(|node| !config.is_voter(*node)).collect();
             return Some(Config { learners, epoch, ..config.clone() });
         }
@@ -69,21 +65,15 @@ impl Raft {
     /// up commits: all learners and a majority of the target must be up to date.
     fn joint_config<J>(&self, target: &[NodeId], context: &Context<'_, J>) -> Option<Config> {
         let config = self.config();
-        let bug = context.config.bug;
         let next = Config { voters: target.to_vec(), learners: Vec::new(), ..config.clone() };
         let is_up_to_date = |node| node == self.me || self.is_up_to_date(node, context);
         let learners_are_ready = config.learners.iter().all(|node| is_up_to_date(*node));
-        let is_ready = learners_are_ready && next.quorum(Bug::None, is_up_to_date);
-        let is_ready = planted!(is_ready, bug, EmptyLearnerPromoted => true);
+        let is_ready = learners_are_ready && next.quorum(is_up_to_date);
         if !is_ready {
             return None;
         }
         // Without the old voters, the two sets could each elect a leader (Raft, section 6).
-        let mut outgoing = config.voters.clone();
-        if planted!(NoJointConfig, bug) && next.is_voter(self.me) {
-            outgoing.clear();
-        }
-        Some(Config { outgoing, ..next })
+        Some(Config { outgoing: config.voters.clone(), ..next })
     }
 
     /// The final configuration, if this leader is among its voters. Otherwise the leader hands over
@@ -96,8 +86,7 @@ impl Raft {
         let is_fit = |node: &NodeId| {
             self.is_up_to_date(*node, context) && context.peers.fit(*node) && !self.is_barred(*node)
         };
-        let successor = config.voters.iter().copied().find(is_fit);
-        let successor = planted!(successor, context.config.bug, DrainedLeaderStays => None)?;
+        let successor = config.voters.iter().copied().find(is_fit)?;
         self.leading.as_mut()?.transfer = Some(Transfer::new(successor, context));
         None
     }
@@ -105,7 +94,7 @@ impl Raft {
     /// The configuration of this leader, if it is committed, of this epoch, and not joint.
     pub(crate) fn stable_config(&self, epoch: Epoch) -> Option<&Config> {
         let stable = |it: &&Config| it.epoch == epoch && !it.is_joint();
-        Some(self.config()).filter(stable).filter(|_| self.may_reconfigure(Bug::None))
+        Some(self.config()).filter(stable).filter(|_| self.may_reconfigure())
     }
 
     /// Whether a leader that has to leave should go on waiting for its successor. If it took writes
@@ -118,11 +107,10 @@ impl Raft {
     }
 
     /// Whether this replica leads, and may append a configuration now.
-    pub(super) fn may_reconfigure(&self, bug: Bug) -> bool {
+    pub(super) fn may_reconfigure(&self) -> bool {
         let Some(leading) = self.leading() else { return false };
         // Only the quorums of consecutive configurations overlap, so one change runs at a time.
         let is_committed = self.configs.last() <= self.commit;
-        let is_committed = planted!(is_committed, bug, ConfigsPileUp => true);
         // Without a commit in this term, the configuration of another leader might still win.
         is_committed && leading.has_committed() && !leading.transferring()
     }
@@ -131,7 +119,6 @@ impl Raft {
     fn is_up_to_date<J>(&self, node: NodeId, context: &Context<'_, J>) -> bool {
         let Some(follower) = self.follower(node) else { return false };
         let has_config = follower.counted() >= self.configs.last();
-        let has_config = planted!(has_config, context.config.bug, LearnerPromotedEarly => true);
         // The voters may lack the uncommitted entries too, so those do not count.
         let uncommitted = self.log.bytes_after(self.commit);
         let lacks = self.lacks(node).map_or(u64::MAX, |it| it.saturating_sub(uncommitted));
@@ -151,7 +138,7 @@ impl Raft {
     /// Whether this leader knows that all voters have an entry on disk.
     pub(crate) fn all_have(&self, index: Index) -> bool {
         let mut voters = self.config().voters.iter().chain(&self.config().outgoing);
-        voters.all(|node| self.reached(*node, Bug::None) >= index)
+        voters.all(|node| self.reached(*node) >= index)
     }
 
     /// The other members, if this replica leads.

@@ -39,11 +39,6 @@
 //! * A damaged replica does not vote, except in a pair of voters or in an unclean election.
 //! * If the operator accepts a loss, an [`unclean`] election may give up committed entries.
 //!
-//! # How to read planted bugs
-//!
-//! The code has deliberate bugs, which only tests switch on to prove that they would find them.
-//! Read the macro `planted!` with `(x, bug, Name => y)` as `x`, and with `(Name, bug)` as false.
-//!
 //! [reads]: crate::replica::read::reads
 
 mod append;
@@ -52,7 +47,7 @@ mod commit;
 mod election;
 mod follow;
 mod handover_grace;
-#[cfg(any(test, feature = "planted"))]
+#[cfg(any(test, feature = "simulation"))]
 pub mod harness;
 mod histories;
 mod lead;
@@ -80,7 +75,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::config::{EngineConfig, Flaw, planted};
+use crate::config::EngineConfig;
 use crate::event::{Event, StepDown};
 use crate::ids::{Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::message::EntryId;
@@ -151,7 +146,6 @@ pub(crate) struct Context<'a, J> {
     pub(crate) now: Instant,
     pub(crate) life: Life,
     pub(crate) config: &'a EngineConfig,
-    pub(crate) flaw: Flaw,
     /// Whether the cluster has the level of release 0.8, at which all nodes read lineages.
     pub(crate) keeps_lineage: bool,
     pub(crate) peers: &'a Peers,
@@ -340,10 +334,7 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         // Another entry may have taken its place since, in a later record (an ABA race).
-        let held = self.log.record(index);
-        let bug = context.config.bug;
-        let is_same = held == Some(record);
-        let is_same = planted!(is_same, bug, SyncCreditedByIndex => held.is_some());
+        let is_same = self.log.record(index) == Some(record);
         if is_same && index > self.durable {
             self.durable = index;
             // A follower may acknowledge the entry now. A leader counts it in `advance_commit`.
@@ -411,21 +402,11 @@ impl Raft {
             context.events.push(Event::SteppedDown { partition, term, why });
         }
         self.doubt_if_passed_over(term);
-        let is_later = term > self.term;
-        let bug = context.config.bug;
-        if is_later {
-            self.note_handover(context);
-        }
         // Within a term the vote stays, or this replica could vote twice in it (Raft, section 5.2).
-        let resets_vote = planted!(is_later, bug, StepDownClearsVote => {
-            is_later || self.role != Role::Follower
-        });
-        if resets_vote {
+        if term > self.term {
+            self.note_handover(context);
             self.term = term;
             self.vote = vote;
-            if vote.is_some() && planted!(TermBeforeUncleanVote, bug) {
-                context.journal.hard_state(self.partition, term, None);
-            }
             self.write_hard_state(context);
         }
         self.role = Role::Follower;

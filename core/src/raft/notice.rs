@@ -13,7 +13,6 @@
 //! that an unapplied entry may write on to the leader, whose reply brings the notice. Only a
 //! client that watches changes at a follower gets them later.
 
-use crate::config::{Flaw, planted};
 use crate::ids::NodeId;
 use crate::raft::Raft;
 use crate::time::{Instant, Span};
@@ -39,9 +38,9 @@ impl Notices {
 
     /// Ends a turn. `are_owed`: some follower has not been sent the commit index.
     #[inline]
-    pub(super) fn plan(&mut self, are_owed: bool, now: Instant, flaw: Flaw) {
+    pub(super) fn plan(&mut self, are_owed: bool, now: Instant) {
         assert!(!(are_owed && self.are_due(now)), "notices leave when they are due");
-        if planted!(!are_owed, flaw, NoticeHasNoTimer => true) {
+        if !are_owed {
             self.due = None;
         } else if self.due.is_none() {
             self.due = Some(Instant(now.plus(PERIOD).0.next_multiple_of(PERIOD.0)));

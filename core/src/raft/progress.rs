@@ -1,6 +1,5 @@
 //! A leader's view of one follower.
 
-use crate::config::{Bug, planted};
 use crate::ids::{Index, Life, NodeId};
 use crate::message::{AppendRefused, AppendReply};
 use crate::time::Instant;
@@ -117,7 +116,7 @@ impl Progress {
 
     /// Notes the life and the damage that a reply reports. `last` is the end of the leader's log.
     /// Returns false if the reply comes from an earlier run of the process, and must be ignored.
-    pub(super) fn hears(&mut self, life: Life, damaged: bool, last: Index, bug: Bug) -> bool {
+    pub(super) fn hears(&mut self, life: Life, damaged: bool, last: Index) -> bool {
         if life < self.life {
             return false;
         }
@@ -126,19 +125,14 @@ impl Progress {
         self.life = life;
         if damaged && !knows_damage {
             // Only an entry that is made after the loss can repair it: see `repair`.
-            let heal = last.next();
-            let heal = planted!(heal, bug, OldEntryHeals => last);
+            self.heal = last.next();
             self.damaged = true;
-            self.heal = heal;
             self.heals = false;
             self.matched = Index(0);
             self.state = State::Probe;
             self.waiting = false;
         } else if !damaged && self.damaged {
             // The follower is repaired, and counts again with the entries that it has acknowledged.
-            if planted!(RepairedCountsWhole, bug) {
-                self.matched = last;
-            }
             self.damaged = false;
             self.heal = Index(0);
             self.heals = false;

@@ -35,7 +35,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::event::{Event, StepDown};
 use crate::ids::Index;
 use crate::message::{self, AppendEntries, Message, Relay};
@@ -61,13 +61,13 @@ impl Raft {
     }
 
     /// Finds out which followers can be repaired by now.
-    pub(super) fn judge_repairs(&mut self, bug: Bug) {
+    pub(super) fn judge_repairs(&mut self) {
         let count = self.leading.as_ref().map_or(0, |leading| leading.progress.len());
         for at in 0..count {
             let leading = self.leading.as_ref().expect("it has followers");
             let follower = leading.progress[at];
             if follower.damaged && !follower.heals {
-                let holds = |node| self.reached(node, bug) >= follower.heal;
+                let holds = |node| self.reached(node) >= follower.heal;
                 // Each quorum then has another voter with the entry, which refuses older logs.
                 let others_hold_entry = self.config().quorum_beside(follower.node, holds);
                 // The winner of an unclean election repairs its voters without a majority.
@@ -99,8 +99,7 @@ impl Raft {
         let to = follower.node;
         let life = follower.life;
         let sealed = Message::Relay(Relay { from, to, life, frame: &frame });
-        let sent = planted!(sealed, context.config.bug, RepairOutlivesLife => repair);
-        message::send(context.sends, to.0, &sent);
+        message::send(context.sends, to.0, &sealed);
     }
 
     /// When a damaged replica reports its damage again. An idle leader may not know of it.

@@ -25,7 +25,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{EngineConfig, Flaw, Fsync, planted};
+use crate::config::{EngineConfig, Fsync};
 use crate::ids::{Index, Life, NodeId, Term};
 use crate::message::{self, AskRepairs, EntryId, Message, Repairs};
 use crate::quorum::Config;
@@ -70,7 +70,7 @@ impl Returning {
 
     /// Whether a node has shown that it holds no entry that has repaired a substitute. `own` is the
     /// last entry on the disk that has returned.
-    fn is_cleared_by(&self, node: NodeId, own: EntryId, flaw: Flaw) -> bool {
+    fn is_cleared_by(&self, node: NodeId, own: EntryId) -> bool {
         let Some((_, reply)) = self.replies.iter().find(|(from, _)| *from == node) else {
             return false;
         };
@@ -78,8 +78,7 @@ impl Returning {
             let covers_log = other.last.term == reply.last.term && other.last >= reply.last;
             covers_log && other.none_after.is_some_and(|it| it <= own)
         };
-        let is_cleared = reply.last <= own || self.replies.iter().any(clears_term);
-        planted!(is_cleared, flaw, NewerLogClearsReturn => true)
+        reply.last <= own || self.replies.iter().any(clears_term)
     }
 }
 
@@ -160,13 +159,11 @@ impl Raft {
 
     fn resume_if_cleared<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         let Some(returning) = &self.returning else { return };
-        let clears = |node| {
-            node == self.me || returning.is_cleared_by(node, self.started_with, context.flaw)
-        };
+        let clears = |node| node == self.me || returning.is_cleared_by(node, self.started_with);
         let is_cleared = returning
             .possible_configs(self.started_with)
             .iter()
-            .all(|config| self.may_resume_in(config) && config.quorum(context.config.bug, clears));
+            .all(|config| self.may_resume_in(config) && config.quorum(clears));
         // An unclean election has given up this disk.
         let is_passed_over = self.term.generation() > returning.generation;
         if is_cleared && !is_passed_over && !self.following.repair_asked {
@@ -215,8 +212,7 @@ impl Raft {
         }
         // The asking life is about to make promises. If it went unheard, a copy of its disk could
         // resume in the same way.
-        let is_other_life = peer.life != question.life;
-        if planted!(is_other_life, context.flaw, UnheardLifeResumes => false) {
+        if peer.life != question.life {
             return;
         }
         let last = self.log.last_id();
@@ -224,8 +220,8 @@ impl Raft {
             leader.term == last.term && (leader.node == self.me || leader.node == from)
         };
         let none_after = self.last_leader.filter(knows_repairs).map(|leader| {
-            let repair = planted!(leader.last_repair, context.flaw, RepairsUnreported => None);
-            self.bound_in_last_term(repair.unwrap_or_default().max(self.configs.last_change()))
+            let repair = leader.last_repair.unwrap_or_default();
+            self.bound_in_last_term(repair.max(self.configs.last_change()))
         });
         let reply = Repairs { question, term: self.term, commit: self.commit, last, none_after };
         message::send(context.sends, from.0, &Message::Repairs(reply));

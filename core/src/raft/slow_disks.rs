@@ -3,7 +3,6 @@
 //! **Invariant: a replica stands back only for a majority of faster voters, and gives up no
 //! election that slow disks explain.** Raft is safe whenever these steps happen.
 
-use crate::config::{Bug, planted};
 use crate::ids::{Index, NodeId, Term};
 use crate::raft::{Context, Raft, Role};
 use crate::time::{Instant, Span};
@@ -47,21 +46,16 @@ impl Raft {
 
     /// Whether the disk here is stalled, and a majority could work much faster without it.
     pub(crate) fn is_outpaced<J>(&self, context: &Context<'_, J>) -> bool {
-        if planted!(SlowLeaderResigns, context.flaw) {
-            return context.peers.stalled;
-        }
         let disks = context.peers.disks(self.me, context.now);
         // A follower that has lost its data cannot elect a successor.
         let is_intact = |node| self.follower(node).is_none_or(|follower| !follower.damaged);
         let is_faster = |node| disks.outpaces(node, self.me) && is_intact(node);
-        let is_outpaced = self.config().quorum(Bug::None, is_faster);
-        planted!(is_outpaced, context.flaw, HungLeaderStays => false)
+        self.config().quorum(is_faster)
     }
 
     /// Whether the vote of this replica is on its way to the disk. No other node knows it yet.
-    pub(super) fn is_saving_vote<J>(&self, context: &Context<'_, J>) -> bool {
-        let is_saving = self.vote.is_some() && !self.hard_state_is_durable();
-        planted!(is_saving, context.flaw, ElectionIgnoresDisks => false)
+    pub(super) fn is_saving_vote(&self) -> bool {
+        self.vote.is_some() && !self.hard_state_is_durable()
     }
 
     /// Whether other votes may still be on their way to the disks, in the election in which this
@@ -82,7 +76,7 @@ impl Raft {
         };
         let counts = |node| self.electing.votes.contains(&node) || is_awaited(node);
         self.role == Role::Candidate
-            && self.config().quorum(Bug::None, counts)
+            && self.config().quorum(counts)
             && self.has_voted_within(MOST_SYNCS_OF_VOTE, context)
     }
 
@@ -92,8 +86,7 @@ impl Raft {
         let Some(voted_at) = self.electing.voted_at else { return false };
         let syncs = self.majority_sync_time(context).0.saturating_mul(syncs);
         let most = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
-        let is_recent = context.now.since(voted_at) < most;
-        planted!(is_recent, context.flaw, ElectionIgnoresDisks => false)
+        context.now.since(voted_at) < most
     }
 
     /// How long the fastest majority needs for a sync. A minority that hangs does not count.
@@ -101,7 +94,7 @@ impl Raft {
         let disks = context.peers.disks(self.me, context.now);
         // `agreed` finds the highest number that a majority reaches, so the times are inverted.
         let speed = |node| Index(disks.of(node).map_or(0, |it| u64::MAX - it.sync_time().0));
-        Span(u64::MAX - self.config().agreed(Bug::None, speed).0)
+        Span(u64::MAX - self.config().agreed(speed).0)
     }
 }
 

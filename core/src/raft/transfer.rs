@@ -4,7 +4,6 @@
 //! the leader sends it `TimeoutNow`, and the successor stands for election at once. If the transfer
 //! fails, the leader goes on: [`Raft::lease_holds`] says why its reads stay safe.
 
-use crate::config::planted;
 use crate::ids::NodeId;
 use crate::message::{self, Message};
 use crate::raft::progress::{Disk, Progress, State};
@@ -104,7 +103,6 @@ impl Raft {
         // The successor will wait for no lease, so those of earlier leaders must be over. They are
         // once this leader has committed an entry of its term.
         let is_settled = leading.has_committed() && self.commit == last;
-        let is_settled = planted!(is_settled, context.config.bug, TransfersUnsettled => true);
         if !is_settled || self.has_duties {
             return;
         }

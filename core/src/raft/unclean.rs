@@ -28,7 +28,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::event::{Event, StepDown};
 use crate::ids::{Epoch, Index, Life, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
@@ -85,11 +85,8 @@ impl Unclean {
         self.term == term && self.votes.iter().any(is_theirs)
     }
 
-    fn is_unanimous(&self, bug: Bug) -> bool {
-        let votes = self.votes.len();
-        let all = self.electorate.len();
-        let is_unanimous = votes == all;
-        planted!(is_unanimous, bug, UncleanByMajority => 2 * votes >= all)
+    fn is_unanimous(&self) -> bool {
+        self.votes.len() == self.electorate.len()
     }
 }
 
@@ -135,9 +132,6 @@ impl Raft {
             return Some(self.unclean.look_at);
         }
         let repairs = self.leading().is_some_and(|it| it.progress.iter().any(|it| it.damaged));
-        let repairs = planted!(repairs, config.bug, LeadsBeyondRepair => {
-            config.accept_loss && repairs
-        });
         repairs.then_some(self.unclean.look_at)
     }
 
@@ -236,7 +230,7 @@ impl Raft {
     fn lacks_intact_quorum(&self, damaged: &[NodeId]) -> bool {
         let mut intact = self.config().members();
         intact.retain(|node| !damaged.contains(node));
-        !self.config().elects(Bug::None, &intact, damaged)
+        !self.config().elects(&intact, damaged)
     }
 
     /// Begins a stage of the election: asks the electorate for its pre-votes or votes.
@@ -284,7 +278,6 @@ impl Raft {
         // Keys in damaged files are still better than an empty log.
         let would_lose_remains = self.has_only_remains() && request.last == Index(0);
         let is_best = is_up_to_date && !would_lose_remains;
-        let is_best = planted!(is_best, context.config.bug, UncleanElectsAnyCopy => true);
         let backs = context.config.accept_loss && is_best && !self.installing;
         self.unclean.candidate_lacks_entries = request.last_term < self.vote_floor;
         if backs && !request.pre {
@@ -323,8 +316,7 @@ impl Raft {
     /// Ends the present stage if all replicas have agreed: stands after the pre-votes, and leads
     /// after the votes.
     fn count_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        let bug = context.config.bug;
-        if !self.unclean.is_unanimous(bug) {
+        if !self.unclean.is_unanimous() {
             return;
         }
         let term = self.unclean.term;
@@ -337,7 +329,6 @@ impl Raft {
             return self.lead_unclean(context);
         }
         let is_needed = self.needs_unclean_election();
-        let is_needed = planted!(is_needed, bug, UncleanWithoutNeed => true);
         if term > self.term && is_needed {
             self.stand_unclean(context);
         }

@@ -9,7 +9,6 @@
 //!
 //! The candidate's side is in [`election`](super::election).
 
-use crate::config::{Bug, planted};
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
@@ -32,7 +31,6 @@ impl Raft {
         request: &RequestVote,
         context: &mut Context<'_, J>,
     ) {
-        let bug = context.config.bug;
         let is_unclean = request.term.is_unclean();
 
         // An unclean election may lose writes. So each voter must accept that loss, and must have
@@ -46,7 +44,6 @@ impl Raft {
         // one, and one between two voters (see `repair`).
         let is_damaged_in_pair = self.damaged && request.pair;
         let may_vote = !self.damaged || is_unclean || is_damaged_in_pair;
-        let may_vote = planted!(may_vote, bug, DamagedVotes => true);
         if !may_vote {
             return;
         }
@@ -77,7 +74,6 @@ impl Raft {
         // intact voter has every committed entry, whatever the damaged log holds.
         let is_exempt_from_log_check = is_unclean || is_damaged_in_pair;
         let passes_log_check = self.is_candidate_up_to_date(request) || is_exempt_from_log_check;
-        let passes_log_check = planted!(passes_log_check, bug, NoUpToDateCheck => true);
         if request.pre {
             self.decide_pre_vote(from, request, passes_log_check, context);
         } else {
@@ -99,7 +95,7 @@ impl Raft {
     /// them: see [`slow_disks`](super::slow_disks).
     fn withholds_pre_vote<J>(&self, candidate: NodeId, context: &Context<'_, J>) -> bool {
         // The next election would begin before any node knows of this replica's vote.
-        if self.is_saving_vote(context) {
+        if self.is_saving_vote() {
             return true;
         }
         // The next election would end a candidacy that slow voters can still decide.
@@ -144,7 +140,7 @@ impl Raft {
         }
 
         if passes_log_check {
-            let reply = self.vote_reply(request.term, Decision::Granted, context.config.bug);
+            let reply = self.vote_reply(request.term, Decision::Granted);
             send_reply(from, RequestVoteReply { pre: true, ..reply }, context);
         } else {
             // The candidate may lack a committed entry.
@@ -170,8 +166,6 @@ impl Raft {
         passes_log_check: bool,
         context: &mut Context<'_, J>,
     ) {
-        let bug = context.config.bug;
-
         // A later term ends the present one, even if its candidate is refused (Raft, section 5.1).
         if request.term > self.term {
             // On disk, an unclean term without a vote means damage. So both go into one record.
@@ -181,9 +175,7 @@ impl Raft {
 
         // A term has one vote, and the first candidate gets it (Raft, section 5.2). That candidate
         // may ask again.
-        let has_voted_for_other = self.vote.is_some_and(|vote| vote != from);
-        let has_voted_for_other = planted!(has_voted_for_other, bug, VotesTwice => false);
-        if has_voted_for_other {
+        if self.vote.is_some_and(|vote| vote != from) {
             self.refuse_vote(from, request, context);
             return;
         }
@@ -204,42 +196,37 @@ impl Raft {
         // A vote that a crash erases could be given twice (Ongaro's thesis, section 3.8). So the
         // reply waits for `hard_state_durable`, unless the vote is on disk already.
         self.electing.vote_due = Some(from);
-        let is_durable = self.hard_state_is_durable();
-        let is_durable = planted!(is_durable, bug, VoteBeforeDurable => true);
-        if is_durable {
+        if self.hard_state_is_durable() {
             self.grant_vote_due(context);
         }
     }
 
     /// Sends the vote, which is on disk now.
     pub(super) fn grant_vote_due<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        let bug = context.config.bug;
         let Some(candidate) = self.electing.vote_due.take() else { return };
         // A later term may have cleared the vote while the disk was syncing.
         let has_vote = self.vote == Some(candidate);
-        let has_vote = planted!(has_vote, bug, VotesTwice => true);
         if !has_vote {
             return;
         }
         self.electing.voted_at = Some(context.now);
         // The sync may have used up the election timeout, so that begins again.
         self.plan_campaign(context.config.timing.election_timeout, context);
-        send_reply(candidate, self.vote_reply(self.term, Decision::Granted, bug), context);
+        send_reply(candidate, self.vote_reply(self.term, Decision::Granted), context);
     }
 
     /// Refuses a vote or a pre-vote. The reply names the term of this replica.
     fn refuse_vote<J>(&self, to: NodeId, request: &RequestVote, context: &mut Context<'_, J>) {
-        let reply = self.vote_reply(self.term, Decision::Refused, context.config.bug);
+        let reply = self.vote_reply(self.term, Decision::Refused);
         send_reply(to, RequestVoteReply { pre: request.pre, ..reply }, context);
     }
 
     /// The reply that grants or refuses a vote in `term`. For a pre-vote, the caller sets `pre`.
-    fn vote_reply(&self, term: Term, decision: Decision, bug: Bug) -> RequestVoteReply {
+    fn vote_reply(&self, term: Term, decision: Decision) -> RequestVoteReply {
         // An unclean candidate asks who would elect it in an ordinary election. A voter that would
         // refuse it there is of as little use as a damaged one.
         let would_refuse = term.is_unclean() && self.unclean.candidate_lacks_entries;
         let damaged = self.damaged || would_refuse;
-        let damaged = planted!(damaged, bug, DamagedVotes => false);
         let granted = decision == Decision::Granted;
         RequestVoteReply { partition: self.partition, term, pre: false, granted, damaged }
     }

@@ -12,7 +12,7 @@
 //! [`Event::SetsAside`].**
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::{Fsync, planted};
+use crate::config::Fsync;
 use crate::event::Event;
 use crate::ids::{Index, NodeId, Term};
 use crate::lineage::Lineage;
@@ -75,10 +75,7 @@ impl Raft {
         let lineage = super::log::ending_with(lineage, last);
         let differs_up_to =
             |own: Index| self.log.lineage().differs_at(&lineage, own.min(last.index));
-        let lacks_committed = differs_up_to(self.commit);
-        let lacks_committed =
-            planted!(lacks_committed, context.flaw, SnapshotHidesHistory => false);
-        if lacks_committed {
+        if differs_up_to(self.commit) {
             return self.gives_way(leader, context);
         }
         let lacks_tail = differs_up_to(self.log.last());
@@ -112,9 +109,9 @@ impl Raft {
         let gives_way = if self.has_missed_a_generation() {
             context.config.accept_loss
         } else {
-            planted!(skips_syncs(context), context.config.bug, OverruledStays => false)
+            skips_syncs(context)
         };
-        if planted!(gives_way, context.flaw, WitnessGivesWay => true) {
+        if gives_way {
             if self.has_missed_a_generation() {
                 self.set_aside(context);
             }
@@ -180,7 +177,6 @@ impl Raft {
     /// The committed entry that the disk should note. Without syncs, it would prove nothing.
     pub(crate) fn commit_to_note<J>(&self, context: &Context<'_, J>) -> Option<EntryId> {
         let is_of_use = context.keeps_lineage && !skips_syncs(context) && !self.is_salvaged();
-        let is_of_use = planted!(is_of_use, context.flaw, CommitNotNoted => false);
         let term = self.log.term(self.commit).filter(|_| is_of_use)?;
         Some(EntryId { term, index: self.commit })
     }

@@ -5,7 +5,6 @@
 //!
 //! **Invariant: the base calls no part.**
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::entry;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -118,8 +117,7 @@ impl Base {
     #[inline]
     pub(super) fn owes_parts(&self, context: &Context<'_>) -> bool {
         let will_be_cut = || self.batch.bytes() > context.config.limits.entry_bytes;
-        let owes_parts = self.is_proposing() || will_be_cut();
-        planted!(owes_parts, context.flaw, TransferAmidLargeWrite => false)
+        self.is_proposing() || will_be_cut()
     }
 
     /// The entry of the last write that this leader has taken.

@@ -29,7 +29,6 @@ use core::hint::cold_path;
 
 use crate::bytes::Reader;
 use crate::command;
-use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::entry;
 use crate::ids::{Index, NodeId, PartitionId};
@@ -41,7 +40,7 @@ use crate::replica::write::propose::encode_write;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::store::{Median, Offset};
-use crate::time::{Instant, Now, Span, Stamp, WallTime};
+use crate::time::{Instant, Now, Stamp, WallTime};
 
 /// The level that the ring needs for offsets in the log.
 const OFFSETS: Level = Level::of("clock offsets");
@@ -81,16 +80,13 @@ impl Base {
 
     /// The same, with its fraction of a millisecond.
     pub(super) fn log_time(&self, context: &Context<'_>) -> Stamp {
-        let Context { now, config, .. } = *context;
-        let mut time = self.log_clock.read(now);
+        let now = context.now;
+        let time = self.log_clock.read(now);
         let has_left_wall_clock = time.wall().0.abs_diff(now.wall.0) > 1;
         if has_left_wall_clock || !self.log_clock.is_running() {
-            time = self.time_apart(context);
+            return self.time_apart(context);
         }
-        let wall = Stamp::at(now.wall);
-        let bug = config.bug;
-        let time = planted!(time, bug, LogClockStandsStill => wall.max(self.log_clock.last()));
-        planted!(time, bug, LogClockJumps => time.max(wall))
+        time
     }
 
     /// Sets the clock of a follower by an `append` of its leader, which tells the age of the
@@ -101,8 +97,6 @@ impl Base {
         append: &AppendEntries<'_>,
         context: &Context<'_>,
     ) {
-        let age = append.age;
-        let age = planted!(age, context.flaw, IdleTimeLost => Span(0));
         let stamp = self.last_stamp();
         let end = self.raft.log.last();
         let has_committed_entries = append.commit <= end;
@@ -110,7 +104,7 @@ impl Base {
         let is_overtaken =
             stamp == self.log_clock.last() && end > append.previous.max(append.commit);
         if has_committed_entries && !is_overtaken {
-            self.log_clock.follow(stamp, age, context.now.mono);
+            self.log_clock.follow(stamp, append.age, context.now.mono);
         } else {
             // The age may be that of another entry than the last one here.
             self.log_clock.replace(stamp, context.now.mono);
@@ -128,7 +122,6 @@ impl Base {
         }
         // This process does not know how old the last entry is, so it has to ask the wall clock.
         let millis = self.trusted_offset_ms(context.config.node);
-        let millis = planted!(millis, context.config.bug, OffsetForgotten => 0);
         self.log_clock.read(Now { wall: now.wall.shifted(millis), ..now })
     }
 
@@ -139,7 +132,6 @@ impl Base {
         let has_applied_all = self.raft.leads() && self.applied == self.raft.log.last();
         // A piece of a transaction may bring deadlines that count from the time of its locks.
         let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
-        let is_free = planted!(is_free, context.flaw, FreeLogStaysBehind => false);
         has_applied_all && is_free && !self.keeps_pace(context)
     }
 
@@ -181,8 +173,7 @@ impl Noting {
     /// Milliseconds by which the log clock is ahead of Unix time.
     pub(super) fn skew(&self, base: &Base, context: &Context<'_>) -> i64 {
         let last = self.last.and_then(|offset| offset.median).map(|median| median.skew);
-        let skew = context.peers.skew(base.clock(context), context.now, last);
-        planted!(skew, context.config.bug, SkewIgnored => 0)
+        context.peers.skew(base.clock(context), context.now, last)
     }
 
     /// A write as the log holds it, if it names Unix times that the log counts differently.
@@ -358,7 +349,6 @@ fn corrected_offset_ms(base: &Base, noted: Option<Offset>, context: &Context<'_>
     // The offset of an earlier leader says nothing about the wall clock of this node.
     let is_foreign = noted.is_some_and(|it| it.millis != 0 && it.node != context.config.node);
     let is_wrong = millis.abs_diff(noted.map_or(0, |it| it.millis)) >= OFFSET_STEP_MS;
-    let is_wrong = planted!(is_wrong, context.flaw, OffsetNeverNoted => false);
     // A small offset is logged as none, which the next leader need not replace.
     let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
     (is_foreign || is_wrong).then_some(millis)

@@ -13,7 +13,6 @@ use alloc::boxed::Box;
 
 use crate::bytes::Reader;
 use crate::command::{self, SEARCH_STEPS_AN_ITEM};
-use crate::config::planted;
 use crate::context::{Context, Done};
 use crate::entry::{self, Kind};
 use crate::ids::{Index, Term};
@@ -125,9 +124,6 @@ impl Replica {
     #[cold]
     pub(super) fn prepare_query(&mut self, context: &Context<'_>) -> bool {
         let store = &mut self.base.store;
-        if planted!(QueryPassesNotedKeys, context.flaw) {
-            return true;
-        }
         let may_drain = !store.has_index_backlog() && !store.has_open_journal();
         if may_drain && !store.are_indexes_current() {
             store.keep_indexes(upkeep(context));
@@ -202,7 +198,6 @@ fn upkeep(context: &Context<'_>) -> Upkeep {
         drain_steps: (context.config.limits.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM),
         scan_steps: 0,
         ordered: context.config.ordered_keyspaces,
-        flaw: context.flaw,
     }
 }
 

@@ -43,7 +43,6 @@ mod write;
 use alloc::collections::{BTreeMap, VecDeque};
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::planted;
 use crate::context::{Context, Origin, Receiver, Request};
 use crate::entry;
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
@@ -212,11 +211,6 @@ impl Replica {
     pub(crate) fn may_miss_write(&mut self, read: &Request<'_>, context: &Context<'_>) -> bool {
         if !self.base.raft.config().voters.contains(&context.config.node) {
             return true;
-        }
-        let is_planted = planted!(ReadPassesReceivedWrite, context.flaw)
-            || planted!(ScriptSeenHalfDone, context.config.bug);
-        if is_planted {
-            return false;
         }
         self.unapplied.concerns(read.spec, &read.args, &self.base.raft.log, self.base.applied)
     }
@@ -435,7 +429,7 @@ impl Replica {
         }
         brake::acknowledge(&mut self.base, &self.memory, &self.scrub, context);
         self.base.raft.has_duties = self.reads.needs_leader()
-            || self.channels.owes_events(&self.base, context.flaw)
+            || self.channels.owes_events(&self.base)
             || self.base.owes_parts(context);
         self.base.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);
@@ -443,7 +437,7 @@ impl Replica {
         self.lag.reach(self.base.applied.min(self.base.raft.durable()), now, timing);
         self.release_log(context);
         self.base.store.free(context.config.limits.freed_pages);
-        self.reads.end_turn(context.flaw);
+        self.reads.end_turn();
         step_down::all(self, outbox, context);
     }
 
@@ -538,9 +532,7 @@ impl Replica {
             return;
         }
         let most = self.feeds.log_to_hold(most, &self.base.store, context);
-        let too_long = self.base.raft.log.bytes() > most;
-        let too_long = planted!(too_long, config.bug, LogKeptForAll => false);
-        if too_long {
+        if self.base.raft.log.bytes() > most {
             self.base.raft.log.shrink(most / 2, done);
         }
         let needed = self.base.raft.needed_from().min(done);

@@ -8,7 +8,6 @@ use super::colocate::COLOCATE;
 use super::migration::MIGRATION;
 use super::virtual_nodes::VIRTUAL_NODES;
 use super::{Ack, Failure, Kind, Level, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
-use crate::config::{Bug, planted};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::SLOTS;
 use crate::quorum::same_nodes;
@@ -251,15 +250,8 @@ impl Ring {
     }
 
     /// Applies a change.
-    pub fn apply(&mut self, change: &Change, bug: Bug) {
-        let late = match change {
-            Change::Reached(id, _) => planted!(LateReportCounts, bug) && self.has(*id),
-            Change::Plan { targets, .. } => {
-                planted!(OldPlanApplied, bug) && targets.iter().all(|(id, _)| self.has(*id))
-            }
-            _ => false,
-        };
-        if !self.is_changed_by(change) && !late {
+    pub fn apply(&mut self, change: &Change) {
+        if !self.is_changed_by(change) {
             return;
         }
         self.epoch.0 += 1;
@@ -281,7 +273,7 @@ impl Ring {
                     *state = State::Away;
                 }
                 for (id, target) in targets {
-                    self.aim(*id, target, bug);
+                    self.aim(*id, target);
                 }
                 self.give_up_absent_leavers();
             }
@@ -303,7 +295,7 @@ impl Ring {
     }
 
     /// Gives a partition a new target. Another order of the same nodes moves nothing.
-    fn aim(&mut self, id: PartitionId, target: &[NodeId], bug: Bug) {
+    fn aim(&mut self, id: PartitionId, target: &[NodeId]) {
         let row = self.row(id);
         let mut moved = 0;
         let mut source = row.source.to_vec();
@@ -313,10 +305,10 @@ impl Ring {
             if id != PartitionId::RING {
                 moved = target.iter().filter(|node| !before.contains(node)).count() as u64;
             }
-            if !row.is_moving() {
-                source = before.to_vec();
-            } else if planted!(true, bug, AbandonedTargetForgotten => false) {
+            if row.is_moving() {
                 abandoned.extend(before);
+            } else {
+                source = before.to_vec();
             }
             abandoned.retain(|node| !target.contains(node) && !source.contains(node));
             epoch = self.epoch;

@@ -12,7 +12,6 @@ use alloc::vec::Vec;
 
 use super::colocate::default_at;
 use super::{Level, Ring, Row};
-use crate::config::Bug;
 use crate::ids::Epoch;
 use crate::placement::Colocation;
 
@@ -41,7 +40,7 @@ impl Ring {
         if ring.consensus_factor() > ring.factor() {
             let ids = || self.partitioning.each_partition();
             let rows: Vec<_> = ids().map(|id| self.row(id)).collect();
-            let table = ring.fair_table(&rows, ring.consensus_factor(), Bug::None);
+            let table = ring.fair_table(&rows, ring.consensus_factor());
             for (id, target) in ids().zip(&table).filter(|(id, _)| !self.is_sure_of(*id)) {
                 ring.replace_row(id, Row::new(target));
             }

@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 
 use super::detour::awaits_any;
 use super::{Change, Closing, Level, Member, PRIMARY_ZONE, Ring, Row, Space, State, Step};
-use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
 use crate::placement::{self, Site};
 use crate::quorum::same_nodes;
@@ -51,13 +50,13 @@ impl Silent {
 impl Ring {
     /// The next change towards the table that should be, if one is possible. This may take a tenth
     /// of a second in the largest clusters.
-    pub fn plan(&self, silent: &Silent, bug: Bug) -> Option<Change> {
-        self.plan_within(&Space::default(), silent, bug)
+    pub fn plan(&self, silent: &Silent) -> Option<Change> {
+        self.plan_within(&Space::default(), silent)
     }
 
     /// Like [`Ring::plan`], but no move or resharding begins without the room for it.
-    pub fn plan_within(&self, space: &Space, silent: &Silent, bug: Bug) -> Option<Change> {
-        self.plan_around(&[], space, silent, bug)
+    pub fn plan_within(&self, space: &Space, silent: &Silent) -> Option<Change> {
+        self.plan_around(&[], space, silent)
     }
 
     /// Like [`Ring::plan_within`], but no move waits for one of the `absent` nodes to receive it.
@@ -66,14 +65,12 @@ impl Ring {
         absent: &[NodeId],
         space: &Space,
         silent: &Silent,
-        bug: Bug,
     ) -> Option<Change> {
-        let dead = planted!(&silent.overdue, bug, NoGracePeriod => &silent.nodes);
-        let away = self.replaceable(dead, silent, bug);
+        let away = self.replaceable(&silent.overdue, silent);
         if !away.is_empty() {
             return Some(Change::Plan { epoch: self.epoch, away, targets: Vec::new() });
         }
-        if let Some(step) = self.plan_reshard(space, silent, bug) {
+        if let Some(step) = self.plan_reshard(space, silent) {
             return Some(Change::Reshard(self.epoch, step));
         }
         let rows: Vec<Row<'_>> = self.rows().map(|(_, row)| row).collect();
@@ -82,7 +79,7 @@ impl Ring {
         let mut table = alloc::vec![self.choose_voters(silent)];
         let voters = self.consensus_factor();
         for (rows, factor) in [(old, voters), (new, voters), (eventual, self.factor())] {
-            table.extend(self.fair_table(rows, factor, bug));
+            table.extend(self.fair_table(rows, factor));
         }
         let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
             && !self.wants_reshard()
@@ -109,9 +106,9 @@ impl Ring {
     pub(crate) fn grant_leader(&self, id: PartitionId, node: NodeId) -> Option<Change> {
         let plan = self.wish_for_leader(id, node)?;
         let mut after = self.clone();
-        after.apply(&plan, Bug::None);
+        after.apply(&plan);
         let rows: Vec<_> = self.partitioning.each_partition().map(|id| after.row(id)).collect();
-        let fair = self.fair_table(&rows, self.consensus_factor(), Bug::None);
+        let fair = self.fair_table(&rows, self.consensus_factor());
         rows.iter().zip(fair).all(|(row, target)| row.target == target).then_some(plan)
     }
 
@@ -123,7 +120,7 @@ impl Ring {
 
     /// Begins or cancels a resharding. A new partition begins only if all its nodes take part, and
     /// goes on only with most of them.
-    fn plan_reshard(&self, space: &Space, silent: &Silent, bug: Bug) -> Option<Step> {
+    fn plan_reshard(&self, space: &Space, silent: &Silent) -> Option<Step> {
         let wanted = self.wanted_partitions();
         if let Some(reshard) = self.reshard {
             let stuck = |id| match self.row(id) {
@@ -139,7 +136,7 @@ impl Ring {
             self.factor() > 0 && self.stores().all(|it| !silent.nodes.contains(&it.node));
         let empty = || alloc::vec![Row::new(&[]); wanted as usize];
         let begins = self.wants_reshard() && all_heard && self.closing().is_none();
-        let table = || self.fair_table(&empty(), self.consensus_factor(), bug);
+        let table = || self.fair_table(&empty(), self.consensus_factor());
         (begins && space.allows_reshard()).then(|| Step::Begin(table()))
     }
 
@@ -211,10 +208,9 @@ impl Ring {
     }
 
     /// The dead nodes whose replicas other nodes can take.
-    fn replaceable(&self, dead: &[NodeId], silent: &Silent, bug: Bug) -> Vec<NodeId> {
+    fn replaceable(&self, dead: &[NodeId], silent: &Silent) -> Vec<NodeId> {
         let left = self.stores().filter(|member| !dead.contains(&member.node)).count();
-        let waits = planted!(self.has_too_many_missing(silent), bug, SilentThirdReplaced => false);
-        if left < self.factor().max(1) || waits {
+        if left < self.factor().max(1) || self.has_too_many_missing(silent) {
             return Vec::new();
         }
         self.members_in().map(|member| member.node).filter(|node| dead.contains(node)).collect()
@@ -272,16 +268,15 @@ impl Ring {
     }
 
     /// The targets that the partitions of one partitioning should have.
-    pub(super) fn fair_table(&self, rows: &[Row<'_>], factor: usize, bug: Bug) -> Vec<Vec<NodeId>> {
+    pub(super) fn fair_table(&self, rows: &[Row<'_>], factor: usize) -> Vec<Vec<NodeId>> {
         let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
         let mut sites = Vec::new();
         for Member { node, zone, weight, .. } in self.stores() {
-            let next = planted!(zones.len() as u32, bug, ZonesIgnored => 0);
+            let next = zones.len() as u32;
             let zone = *zones.entry(zone).or_insert(next);
             sites.push(Site { node: *node, weight: *weight, zone });
         }
-        let target =
-            |row: &Row<'_>| planted!(row.target.to_vec(), bug, TableFromNothing => Vec::new());
+        let target = |row: &Row<'_>| row.target.to_vec();
         let mut table: Vec<Vec<NodeId>> = rows.iter().map(target).collect();
         if sites.is_empty() || rows.is_empty() {
             return table;

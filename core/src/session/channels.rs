@@ -11,7 +11,7 @@ use crate::command::{
     Audience, ByChannel, ChannelKind, Scope, Subscribers, begin_message, encode_message,
     is_of_events,
 };
-use crate::config::{Flaw, PubSubScope, planted};
+use crate::config::PubSubScope;
 use crate::ids::{ClientId, EngineId, Life, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
@@ -282,8 +282,7 @@ impl Sessions {
 impl Listeners {
     /// The number of the last change. It rises across restarts, so that a leader cannot take a late
     /// list of an earlier life for one that includes a change of this life.
-    pub(crate) fn number(&self, life: Life, flaw: Flaw) -> u64 {
-        let first = planted!(life.number() << 32, flaw, SubscribersCountedPerLife => 0);
-        first.saturating_add(self.changes)
+    pub(crate) fn number(&self, life: Life) -> u64 {
+        (life.number() << 32).saturating_add(self.changes)
     }
 }

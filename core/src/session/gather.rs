@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::command::{Merge, merge};
-use crate::config::{Bug, planted};
 use crate::resp::{Proto, Reply, Value, decode};
 use crate::session::retries::LOST;
 
@@ -119,23 +118,23 @@ impl Gather {
     }
 
     /// Writes the merged answer. Repeated keys may add `spare` bytes to it.
-    pub(crate) fn merge(&self, bug: Bug, spare: usize, out: &mut Vec<u8>) {
+    pub(crate) fn merge(&self, spare: usize, out: &mut Vec<u8>) {
         if !self.outgrown && self.repeats.is_empty() {
-            return self.merge_parts(bug, out);
+            return self.merge_parts(out);
         }
         Reply::new(out, self.proto).within(self.most).bounded(|reply| {
             if self.outgrown {
                 reply.takes(usize::MAX);
             } else {
-                self.repeat(bug, spare, reply);
+                self.repeat(spare, reply);
             }
         });
     }
 
     /// Writes the value of each key as often as the command names the key.
-    fn repeat(&self, bug: Bug, spare: usize, reply: &mut Reply<'_>) {
+    fn repeat(&self, spare: usize, reply: &mut Reply<'_>) {
         let mut merged = Vec::new();
-        self.merge_parts(bug, &mut merged);
+        self.merge_parts(&mut merged);
         let Ok(Some((Value::Array(mut items), _))) = decode(&merged) else {
             return reply.raw(&merged);
         };
@@ -149,7 +148,7 @@ impl Gather {
         self.repeats.iter().for_each(|first| reply.raw(values[*first as usize]));
     }
 
-    fn merge_parts(&self, bug: Bug, out: &mut Vec<u8>) {
+    fn merge_parts(&self, out: &mut Vec<u8>) {
         let parts: Vec<&[u8]> = self.parts.iter().map(|part| &self.bytes[part.clone()]).collect();
         if self.is_apart {
             return out.extend_from_slice(&parts.concat());
@@ -166,12 +165,6 @@ impl Gather {
         if let Some(failed) = failed.filter(|_| self.merge != Merge::AnyOk)
             && parts.iter().any(|part| part.first() != Some(&b'-'))
         {
-            if planted!(MissingPartIsEmpty, bug) {
-                return self.merge_what_is_there(&parts, out);
-            }
-            if planted!(PartialLooksRefused, bug) {
-                return out.extend_from_slice(failed);
-            }
             let text = failed[1..].trim_ascii_end();
             let parts: [&[u8]; 2] = [PARTIAL, text];
             Reply::new(out, self.proto).error_bytes(&parts);
@@ -180,31 +173,5 @@ impl Gather {
         let order = self.order.iter().map(|part| usize::from(*part));
         merge(self.merge, &parts, order, &mut Reply::new(out, self.proto))
             .expect("partitions answer what the command table says");
-    }
-
-    /// For a planted bug: treats failed parts as empty ones.
-    fn merge_what_is_there(&self, parts: &[&[u8]], out: &mut Vec<u8>) {
-        let mut empty = Vec::new();
-        for (number, part) in parts.iter().enumerate() {
-            let mut bytes = part.to_vec();
-            if part.first() == Some(&b'-') {
-                bytes.clear();
-                let keys = self.order.iter().filter(|of| usize::from(**of) == number).count();
-                let mut reply = Reply::new(&mut bytes, self.proto);
-                match self.merge {
-                    Merge::Sum => reply.integer(0),
-                    Merge::AllOk => reply.ok(),
-                    _ => {
-                        reply.array(keys);
-                        (0..keys).for_each(|_| reply.null());
-                    }
-                }
-            }
-            empty.push(bytes);
-        }
-        let parts: Vec<&[u8]> = empty.iter().map(Vec::as_slice).collect();
-        let order = self.order.iter().map(|part| usize::from(*part));
-        merge(self.merge, &parts, order, &mut Reply::new(out, self.proto))
-            .expect("each part is what such a command answers");
     }
 }

@@ -28,7 +28,7 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Counting, Merge, Retry};
-use crate::config::{Bug, Limits};
+use crate::config::Limits;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
@@ -93,7 +93,6 @@ pub(crate) struct Sessions {
     pub(crate) room: ClientShare,
     pub(crate) unconfirmed: Unconfirmed,
     pub(crate) handed_writes: handed_writes::HandedWrites,
-    bug: Bug,
 }
 
 /// The kind of a command, for statistics and limits.
@@ -210,10 +209,6 @@ impl Slot {
 }
 
 impl Sessions {
-    pub(crate) fn new(bug: Bug) -> Self {
-        Self { bug, ..Self::default() }
-    }
-
     pub(crate) fn open(&mut self, client: ClientId, connection: Connection, budget: usize) {
         let at = client.0 as usize;
         if at >= self.clients.len() {
@@ -417,7 +412,6 @@ impl Sessions {
         write: impl FnOnce(&mut Vec<u8>),
     ) {
         self.lost.clear();
-        let bug = self.bug;
         let current = self
             .clients
             .get_mut(ticket.client.0 as usize)
@@ -462,7 +456,7 @@ impl Sessions {
             };
             client.gathered -= gather.bytes();
             if gather.is_caught {
-                gather.merge(bug, self.room.spare(), &mut self.lost);
+                gather.merge(self.room.spare(), &mut self.lost);
                 self.urgent = true;
                 return self.caught.push((ticket, core::mem::take(&mut self.lost)));
             }
@@ -470,7 +464,7 @@ impl Sessions {
             client.closing |= gather.lacks_leader();
             let spare = self.room.spare();
             let counts = (&mut self.tally, &mut self.room);
-            client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(bug, spare, out));
+            client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(spare, out));
         } else {
             client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);
         }

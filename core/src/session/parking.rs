@@ -10,7 +10,6 @@
 use alloc::collections::VecDeque;
 
 use crate::command::connection::Other;
-use crate::config::{Flaw, planted};
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::session::{Client, Sessions, State};
@@ -200,9 +199,9 @@ impl Sessions {
     }
 
     /// The next command of a client's EXEC, unless an earlier one is parked.
-    pub(crate) fn next_in_exec(&mut self, id: ClientId, flaw: Flaw) -> Option<(Other, Ticket)> {
+    pub(crate) fn next_in_exec(&mut self, id: ClientId) -> Option<(Other, Ticket)> {
         let parking = &mut self.client_mut(id).expect("its EXEC is open").parking;
-        if planted!(parking.command.is_some(), flaw, ExecPassesParkedCommand => false) {
+        if parking.command.is_some() {
             return None;
         }
         let next = parking.rest.pop_front();

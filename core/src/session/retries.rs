@@ -12,7 +12,6 @@
 use alloc::vec::Vec;
 
 use crate::command::spec::flag;
-use crate::config::{Flaw, planted};
 use crate::event::Event;
 use crate::ids::ClientId;
 use crate::message::Ticket;
@@ -152,19 +151,19 @@ impl Client {
 impl Sessions {
     /// Sends the errors that libraries retry. Call it after the inputs of a turn.
     #[inline]
-    pub(crate) fn send_refusals(&mut self, flaw: Flaw, out: &mut Outputs) {
+    pub(crate) fn send_refusals(&mut self, out: &mut Outputs) {
         if !self.refused.is_empty() {
             for id in core::mem::take(&mut self.refused) {
-                self.send_refusals_to(id, flaw, out);
+                self.send_refusals_to(id, out);
             }
         }
     }
 
     #[cold]
-    fn send_refusals_to(&mut self, id: ClientId, flaw: Flaw, out: &mut Outputs) {
+    fn send_refusals_to(&mut self, id: ClientId, out: &mut Outputs) {
         let now = self.tally.now();
         let Some(client) = self.client_mut(id) else { return };
-        let is_harmful = planted!(client.must_not_retry(), flaw, PipelineRetried => false);
+        let is_harmful = client.must_not_retry();
         while let Some(slot) = client.slots.front_mut().filter(|slot| slot.begun < now)
             && let State::Refused(error) = &slot.state
         {

@@ -6,7 +6,6 @@ use core::net::SocketAddr;
 
 use super::greeting::Greeting;
 use super::reasons::Difference;
-use crate::config::Flaw;
 use crate::ids::NodeId;
 
 /// A founding needs this many of the first founders, which vote on the ring.
@@ -99,8 +98,6 @@ pub struct StartConfig {
     pub names_peers: bool,
     /// When it founds.
     pub founding: Founding,
-    /// A planted bug.
-    pub flaw: Flaw,
 }
 
 impl StartConfig {
@@ -113,7 +110,6 @@ impl StartConfig {
             peers: Vec::new(),
             names_peers: false,
             founding: Founding::default(),
-            flaw: Flaw::None,
         }
     }
 

@@ -8,7 +8,6 @@ use core::net::SocketAddr;
 
 use super::config::StartConfig;
 use super::greeting::Greeting;
-use crate::config::planted;
 
 /// A request for handshakes. The driver returns one [`Answer`] for it, within a time limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,7 +172,6 @@ pub(super) fn lead_nowhere<'a>(
     let removed = caller.statement.as_ref().map_or(&[][..], |it| &it.removed_peers);
     others.iter().all(|answer| {
         let was_removed = answer.peer().is_some_and(|peer| removed.contains(peer));
-        let was_removed = planted!(was_removed, config.flaw, SilentPeerCountsAsRemoved => true);
         was_removed && answer.is_silent()
     })
 }

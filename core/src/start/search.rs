@@ -12,7 +12,6 @@ use super::config::{Founding, StartConfig};
 use super::greeting::{Directory, Greeting, Identity, Statement};
 use super::question::{Answer, Form, Heard, Question, Target, lead_nowhere};
 use super::reasons::{Refusal, Wait};
-use crate::config::planted;
 use crate::ids::NodeId;
 use crate::time::{Instant, Span};
 
@@ -96,7 +95,6 @@ impl Search {
     /// A search that begins now.
     pub fn new(config: StartConfig, given: Given, now: Instant) -> Self {
         let founds_alone = config.founding == Founding::Auto;
-        let founds_alone = planted!(founds_alone, config.flaw, FoundsWithoutOrder => true);
         Self {
             config,
             given,
@@ -269,9 +267,6 @@ impl Search {
     }
 
     fn note_pasts(&mut self, peers: &[&Answer], heard: &[Heard<'_>]) {
-        if planted!(PastForgotten, self.config.flaw) {
-            self.pasts.clear();
-        }
         for answer in peers {
             let peer = answer.peer().expect("these questions went to peers");
             let counts = |reply: &Heard<'_>| {
@@ -295,11 +290,9 @@ impl Search {
         let listed: BTreeSet<_> = listed.chain([self.config.address]).collect();
         let may_be_own = |caller: &Greeting| {
             let names_listed = caller.heard_at.is_some_and(|at| listed.contains(&at));
-            let may_be_own = self.config.may_survive(caller) && names_listed;
-            planted!(may_be_own, self.config.flaw, SurvivorCountsAsStranger => false)
+            self.config.may_survive(caller) && names_listed
         };
         let all_answer = self.silent(peers).is_empty();
-        let all_answer = planted!(all_answer, self.config.flaw, StrangerHoldsFounding => false);
         self.foreign.clear();
         for answer in answers.iter().filter(|it| it.is_of_caller()) {
             let at = answer.first_address().expect("a caller is asked at its address");
@@ -389,7 +382,7 @@ impl Search {
             return Err(Wait::NoOrder);
         }
         let silent = self.silent(peers);
-        if planted!(silent.is_empty(), self.config.flaw, SilentPeerCountsAsEmpty => true) {
+        if silent.is_empty() {
             Ok(*self.permitted_at.insert(now))
         } else {
             Err(Wait::Silent(silent))

@@ -9,9 +9,8 @@ use core::net::SocketAddr;
 
 use super::Swim;
 use super::config::ClusterOutputs;
-use super::member::{Member, Precedence};
+use super::member::Precedence;
 use super::message::{LINES_MAX, Line, Message, Writer};
-use crate::config::planted;
 use crate::event::Liveness;
 use crate::ids::NodeId;
 
@@ -26,9 +25,6 @@ impl Swim {
         self.compare_at = Some(self.now.plus(every));
         let own = self.config.node;
         let live = self.next_live_partner();
-        let live = planted!(live, self.config.bug, ViewsComparedAtRandom => {
-            self.view.pick(&mut self.peers, 1, Member::is_live).first().copied()
-        });
         let dead = self.view.pick(&mut self.peers, 1, |member| member.liveness == Liveness::Dead);
         for node in live.into_iter().chain(dead) {
             let member = self.view.member(node).expect("picked nodes are members");
@@ -100,18 +96,16 @@ impl Swim {
             liveness: line.liveness,
             tag: line.tag,
         };
-        let bug = self.config.bug;
         let mut wanted = Vec::new();
         for line in lines {
-            if self.view.precedence(line.node).is_none_or(|held| theirs(line).overrides(held, bug))
-            {
+            if self.view.precedence(line.node).is_none_or(|held| theirs(line).overrides(held)) {
                 wanted.push(line.node);
             }
         }
         let mut missing = Vec::new();
         for (node, held) in self.view.between(first, last) {
             let line = lines.binary_search_by_key(&node, |line| line.node);
-            if line.map_or(true, |at| held.overrides(theirs(&lines[at]), bug)) {
+            if line.map_or(true, |at| held.overrides(theirs(&lines[at]))) {
                 missing.push(node);
             }
         }

@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::ops::Range;
 
-use crate::config::Bug;
 use crate::event::{Event, Liveness};
 use crate::ids::{ClusterId, NodeId};
 use crate::time::{Instant, Span};
@@ -30,9 +29,6 @@ pub struct ClusterConfig {
     pub incarnation: u64,
     /// Timeouts and counts.
     pub timing: GossipTiming,
-    /// The active planted bug, for simulations.
-    #[cfg_attr(feature = "serde", serde(skip))]
-    pub bug: Bug,
 }
 
 /// Timeouts and counts of the membership protocol.

@@ -1,13 +1,11 @@
 //! Members, updates about them, and the order that decides between updates.
 
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 use core::net::{IpAddr, SocketAddr};
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bytes::{put_u8, put_u16, put_u32, put_u64};
-use crate::config::{Bug, planted};
 use crate::event::Liveness;
 use crate::ids::NodeId;
 use crate::time::Instant;
@@ -94,22 +92,8 @@ pub(crate) struct Precedence {
 
 impl Precedence {
     /// Whether an update with this precedence replaces `held`.
-    pub(crate) fn overrides(self, held: Self, bug: Bug) -> bool {
-        let overrides = self > held;
-        let overrides =
-            planted!(overrides, bug, DeadRevivedByRumour => overrides || self.revives(held));
-        planted!(overrides, bug, LowerIncarnationWins => self.lowest_first() > held.lowest_first())
-    }
-
-    /// Whether an update revives a dead member of the same incarnation. For a planted bug.
-    fn revives(self, held: Self) -> bool {
-        self.incarnation == held.incarnation
-            && (self.liveness, held.liveness) == (Liveness::Alive, Liveness::Dead)
-    }
-
-    /// An order in which lower incarnations win. For a planted bug.
-    fn lowest_first(self) -> (Reverse<u64>, Liveness, u32) {
-        (Reverse(self.incarnation), self.liveness, self.tag)
+    pub(crate) fn overrides(self, held: Self) -> bool {
+        self > held
     }
 
     /// The hash of a member for the digest of a view.

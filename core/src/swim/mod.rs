@@ -41,7 +41,6 @@ use self::probe::Prober;
 use self::refute::Presence;
 use self::seeds::Seeds;
 use self::view::{Expired, Outcome, View};
-use crate::config::{Flaw, planted};
 use crate::event::{Event, Liveness};
 use crate::ids::NodeId;
 use crate::rng::{Chance, Seed};
@@ -73,7 +72,6 @@ pub(crate) struct Swim {
     now: Instant,
     wake_at: Option<Instant>,
     started: bool,
-    pub(crate) flaw: Flaw,
 }
 
 impl Swim {
@@ -96,7 +94,7 @@ impl Swim {
         Self {
             incarnation: config.incarnation,
             presence: Presence::Member,
-            view: View::new(own, config.timing.clone(), config.bug),
+            view: View::new(own, config.timing.clone()),
             gossip: Gossip::new(),
             local_health: LocalHealth::new(config.timing.health_max),
             prober: Prober::new(Chance::new(seed, 2).bits() as u32, Chance::new(seed, 0)),
@@ -108,7 +106,6 @@ impl Swim {
             now: Instant(0),
             wake_at: None,
             started: false,
-            flaw: Flaw::None,
             config,
         }
     }
@@ -141,9 +138,7 @@ impl Swim {
             return;
         };
         let header = datagram.header;
-        let is_foreign = header.cluster != self.config.cluster;
-        let is_foreign = planted!(is_foreign, self.config.bug, ClustersMerge => false);
-        if is_foreign {
+        if header.cluster != self.config.cluster {
             out.events.push(Event::ForeignCluster);
             return;
         }
@@ -331,7 +326,7 @@ impl Swim {
         out.liveness.push((node, liveness));
         out.events.push(Event::Member { node, liveness, incarnation });
         if member.is_live() && self.presence == Presence::Member {
-            self.prober.add(node, self.flaw);
+            self.prober.add(node);
             self.prober.wake(self.now, self.config.timing.probe_every);
         }
     }

@@ -11,7 +11,6 @@ use super::config::ClusterOutputs;
 use super::member::Member;
 use super::message::Message;
 use super::view::{Outcome, View};
-use crate::config::{Flaw, planted};
 use crate::event::Liveness;
 use crate::ids::NodeId;
 use crate::rng::Chance;
@@ -75,9 +74,8 @@ impl Prober {
 
     /// Adds a new or revived member at a random position of this round. None gets a second turn,
     /// or members that keep changing would prolong the round for ever.
-    pub(crate) fn add(&mut self, node: NodeId, flaw: Flaw) {
+    pub(crate) fn add(&mut self, node: NodeId) {
         let has_had_turn = self.visited.contains(&node);
-        let has_had_turn = planted!(has_had_turn, flaw, ChangesProlongRound => false);
         if !has_had_turn && !self.round.contains(&node) {
             let at = self.chance.up_to(self.round.len() as u64);
             self.round.insert(at as usize, node);
@@ -197,13 +195,12 @@ impl Swim {
         let sequence = self.prober.next_sequence();
         self.prober.next_at = Some(self.now.plus(period));
         // The timeout only begins the indirect probes. An ack counts until the end of the period.
-        let lasts = planted!(period, self.flaw, SuspectsAtTimeout => timeout);
         self.prober.probe = Some(Probe {
             target,
             incarnation,
             sequence,
             indirect_at: Some(self.now.plus(timeout.min(period))),
-            ends_at: self.now.plus(lasts),
+            ends_at: self.now.plus(period),
             helpers_asked: 0,
             nacks: 0,
         });
@@ -229,13 +226,10 @@ impl Swim {
 
     /// Random members that get a ping-req. One that has helped before is among them.
     fn pick_helpers(&mut self, target: NodeId) -> Vec<NodeId> {
-        let bug = self.config.bug;
         let fits = |member: &Member| member.node != target && member.liveness == Liveness::Alive;
         let count = self.config.timing.indirect;
-        let count = planted!(count, bug, NoIndirectProbe => 0);
         let mut helpers = self.view.pick(&mut self.peers, count as usize, fits);
         let proven = [self.prober.helpers.get(&target).copied(), self.prober.last_helper];
-        let proven = planted!(proven, bug, HelperForgotten => [None; 2]);
         let mut proven = proven.into_iter().flatten().filter_map(|node| self.view.member(node));
         if let Some(proven) = proven.find(|it| fits(it)).filter(|it| !helpers.contains(&it.node))
             && let Some(last) = helpers.last_mut()

@@ -7,7 +7,6 @@ use super::Swim;
 use super::config::{ClusterConfig, ClusterOutputs};
 use super::member::{INCARNATION_MAX, Member, Update};
 use super::message::Message;
-use crate::config::planted;
 use crate::event::{Event, Liveness};
 use crate::time::Instant;
 
@@ -139,10 +138,6 @@ impl Swim {
     /// Refutes an update with a higher incarnation, which only this node may choose (SWIM, section
     /// 4.2).
     fn refute(&mut self, incarnation: u64, out: &mut ClusterOutputs) {
-        if planted!(RefuteWithoutIncarnation, self.config.bug) {
-            self.gossip.push(self.config.node);
-            return;
-        }
         let above = self.incarnation.max(incarnation) + 1;
         self.incarnation = above.min(INCARNATION_MAX);
         // A node that others suspect may be slow itself (Lifeguard, section 4).
@@ -152,7 +147,7 @@ impl Swim {
         // A process that was superseded has stopped probing, and begins again here.
         let others = self.view.pick(&mut self.peers, usize::MAX, Member::is_live);
         for node in others {
-            self.prober.add(node, self.flaw);
+            self.prober.add(node);
             self.prober.wake(self.now, self.config.timing.probe_every);
         }
     }

@@ -8,7 +8,6 @@ use super::config::GossipTiming;
 use super::member::{Member, Precedence, Update};
 use super::message::Line;
 use super::suspicion::Suspicion;
-use crate::config::{Bug, planted};
 use crate::event::Liveness;
 use crate::ids::NodeId;
 use crate::rng::Chance;
@@ -23,7 +22,6 @@ const FORGET_MARGIN: Span = Span::millis(30_000);
 pub(crate) struct View {
     own: NodeId,
     timing: GossipTiming,
-    bug: Bug,
     entries: BTreeMap<NodeId, Entry>,
     /// When suspects are declared dead, and dead members removed.
     deadlines: BTreeSet<(Instant, NodeId)>,
@@ -60,11 +58,10 @@ pub(crate) enum Expired {
 }
 
 impl View {
-    pub(crate) fn new(own: Member, timing: GossipTiming, bug: Bug) -> Self {
+    pub(crate) fn new(own: Member, timing: GossipTiming) -> Self {
         let mut view = Self {
             own: own.node,
             timing,
-            bug,
             entries: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             digest: 0,
@@ -102,7 +99,7 @@ impl View {
         let precedence = update.precedence();
         match self.precedence(update.node) {
             Some(held) if precedence == held => self.confirm_again(update),
-            Some(held) if !precedence.overrides(held, self.bug) => Outcome::Nothing,
+            Some(held) if !precedence.overrides(held) => Outcome::Nothing,
             Some(_) => self.replace(update, now),
             None if self.is_recent(update) && self.has_room() => self.replace(update, now),
             None => Outcome::Nothing,
@@ -131,7 +128,7 @@ impl View {
         suspicion.confirm(by);
         member.liveness = Liveness::Suspect;
         member.since = now;
-        let deadline = self.dead_at(&suspicion);
+        let deadline = Some(suspicion.deadline());
         self.insert(member, Some(suspicion), deadline);
         Outcome::Changed
     }
@@ -279,8 +276,7 @@ impl View {
             let listed = entry.deadline.is_some_and(|at| self.deadlines.contains(&(at, node)));
             assert_eq!(entry.deadline.is_some(), listed, "deadlines are listed");
             let quiet = entry.member.liveness == Liveness::Alive || node == self.own;
-            let has_deadline = planted!(quiet || listed, self.bug, SuspicionForever => true);
-            assert!(has_deadline, "{node:?} has no deadline");
+            assert!(quiet || listed, "{node:?} has no deadline");
         }
         let deadlines = self.entries.values().filter(|entry| entry.deadline.is_some()).count();
         assert_eq!(self.deadlines.len(), deadlines, "each deadline belongs to an entry");
@@ -306,7 +302,7 @@ impl View {
             return Outcome::Nothing;
         }
         let suspicion = suspicion.clone();
-        let deadline = self.dead_at(&suspicion);
+        let deadline = Some(suspicion.deadline());
         let member = self.entries[&node].member.clone();
         self.insert(member, Some(suspicion), deadline);
         Outcome::Confirmed
@@ -322,7 +318,7 @@ impl View {
                 for &by in update.suspected_by.iter().filter(|&&by| by != update.node) {
                     begun.confirm(by);
                 }
-                let deadline = self.dead_at(&begun);
+                let deadline = Some(begun.deadline());
                 suspicion = Some(begun);
                 deadline
             }
@@ -361,11 +357,6 @@ impl View {
         };
         self.remove(gone);
         true
-    }
-
-    fn dead_at(&self, suspicion: &Suspicion) -> Option<Instant> {
-        let deadline = Some(suspicion.deadline());
-        planted!(deadline, self.bug, SuspicionForever => None)
     }
 
     /// When to remove a dead member. This node's own entry is never removed.

@@ -9,7 +9,6 @@ use super::reads::Spot;
 use super::record::{Position, Record, take_at};
 use super::snapshot::{FRAME_HEAD, chunk_at};
 use super::{StoredSnapshot, Wal};
-use crate::config::{Flaw, planted};
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::FileId;
 
@@ -61,7 +60,7 @@ impl<'b> Block<'b> {
         let mut end = spot.offset;
         while let FileId::Segment(segment) = spot.file
             && let rest = &bytes[(end - spot.offset) as usize..]
-            && let Ok(Some(framed)) = take_at(rest, Position { segment, offset: end }, true)
+            && let Ok(Some(framed)) = take_at(rest, Position { segment, offset: end })
         {
             if let Record::Entry { partition, term, index, bytes, .. } = framed.record {
                 entries.push(Found { partition, term, index, from: end, to: framed.end, bytes });
@@ -83,7 +82,6 @@ impl<'b> Block<'b> {
         &self,
         snapshot: &StoredSnapshot,
         first: u32,
-        flaw: Flaw,
     ) -> Result<(Vec<&'b [u8]>, u64), Unreadable> {
         assert_eq!(self.spot.file, snapshot.file_id(), "the block is of this snapshot");
         let mut chunks = Vec::new();
@@ -91,8 +89,7 @@ impl<'b> Block<'b> {
         for number in first..snapshot.file.chunks {
             let rest = &self.bytes[used..];
             let chunk = chunk_at(snapshot.partition, &snapshot.file, number, rest);
-            let unchecked = || planted!(None, flaw, ReadNotVerified => unchecked_chunk(rest));
-            let Some(chunk) = chunk.or_else(unchecked) else { break };
+            let Some(chunk) = chunk else { break };
             used += FRAME_HEAD + chunk.len();
             chunks.push(chunk);
         }
@@ -101,11 +98,6 @@ impl<'b> Block<'b> {
         }
         Ok((chunks, self.spot.offset + used as u64))
     }
-}
-
-/// For a planted bug: the chunk at the start of `bytes`, whatever its checksum.
-fn unchecked_chunk(bytes: &[u8]) -> Option<&[u8]> {
-    bytes.get(FRAME_HEAD..)?.get(..u32::from_le_bytes(*bytes.first_chunk()?) as usize)
 }
 
 impl Wal {
@@ -134,7 +126,6 @@ impl Wal {
         partition: PartitionId,
         cursor: &mut Cursor,
         last: Index,
-        flaw: Flaw,
     ) -> Result<Vec<(Term, &'b [u8])>, Unreadable> {
         let FileId::Segment(segment) = block.spot.file else { unreachable!("it is of the log") };
         if block.end == block.spot.offset {
@@ -147,7 +138,6 @@ impl Wal {
             // An earlier record with this index was replaced.
             let at = Position { segment, offset: found.from };
             let is_valid = at >= run.at && found.term == run.term;
-            let is_valid = planted!(is_valid, flaw, ReplacedEntrySent => true);
             if found.index != cursor.next || !is_valid {
                 continue;
             }

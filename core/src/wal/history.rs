@@ -36,7 +36,7 @@ impl NamedSnapshot {
         mut visit: impl FnMut(&[u8]),
     ) -> bool {
         let mut reader = SnapshotReader::new(self.0, self.1);
-        fetch(&mut |piece| reader.feed(piece, &mut |chunk, _| visit(chunk)));
+        fetch(&mut |piece| reader.feed(piece, &mut visit));
         reader.end().is_ok()
     }
 }
@@ -46,10 +46,10 @@ pub(crate) fn each_logged(
     (number, file): (u64, &[u8]),
     mut visit: impl FnMut(PartitionId, Logged<'_>),
 ) {
-    let Ok(scanned) = Scanned::new(number, file, &[], true) else { return };
-    let (valid, _) = scanned.end(false);
+    let Ok(scanned) = Scanned::new(number, file, &[]) else { return };
+    let (valid, _) = scanned.end();
     let records = scanned.items.iter().filter_map(|item| match *item {
-        Item::Record { from, end, .. } if end <= valid => take(file, number, from, true).ok()?,
+        Item::Record { from, end, .. } if end <= valid => take(file, number, from).ok()?,
         Item::Record { .. } | Item::Hole { .. } => None,
     });
     for framed in records {

@@ -15,7 +15,7 @@ pub(crate) trait Loader {
     /// Whether it builds this partition. The answer may change only after the ring's snapshot.
     fn takes(&self, partition: PartitionId) -> bool;
     /// Takes the next chunk of a snapshot.
-    fn chunk(&mut self, partition: PartitionId, chunk: &[u8], is_last: bool);
+    fn chunk(&mut self, partition: PartitionId, chunk: &[u8]);
     /// The snapshot ends at this entry. `None`: its file is damaged, so its chunks are void.
     fn end_snapshot(&mut self, partition: PartitionId, last: Option<(Index, Term)>);
     /// Takes the next entry.
@@ -40,7 +40,7 @@ impl Loader for NoLoader {
         false
     }
 
-    fn chunk(&mut self, _: PartitionId, _: &[u8], _: bool) {}
+    fn chunk(&mut self, _: PartitionId, _: &[u8]) {}
 
     fn end_snapshot(&mut self, _: PartitionId, _: Option<(Index, Term)>) {}
 
@@ -76,9 +76,9 @@ impl SnapshotLoad {
         self.is_whole &= is_last || self.is_repeated;
         let Self { partition, reader, kept, .. } = self;
         if loader.takes(*partition) {
-            reader.feed(bytes, &mut |chunk, is_last| loader.chunk(*partition, chunk, is_last));
+            reader.feed(bytes, &mut |chunk| loader.chunk(*partition, chunk));
         } else {
-            reader.feed(bytes, &mut |chunk, _| kept.push(chunk.to_vec()));
+            reader.feed(bytes, &mut |chunk| kept.push(chunk.to_vec()));
         }
     }
 
@@ -112,11 +112,10 @@ impl SnapshotLoad {
 pub(super) fn entries(
     (partition, replay): (PartitionId, &mut PartitionReplay),
     (number, segment): (u64, &[u8]),
-    chained: bool,
     loader: &mut dyn Loader,
 ) -> bool {
     while let Some((offset, term, index)) = replay.next_in(number) {
-        let found = take(segment, number, offset, chained).ok().flatten();
+        let found = take(segment, number, offset).ok().flatten();
         let Some(Record::Entry { committed, bytes, .. }) = found.map(|found| found.record) else {
             return false;
         };

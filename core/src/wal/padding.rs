@@ -6,7 +6,6 @@
 
 use core::ops::Range;
 
-use crate::config::{Flaw, planted};
 use crate::outputs::FileId;
 
 /// Only syncs of at most this many bytes gain more than it costs to write their place twice.
@@ -22,7 +21,6 @@ const BLOCK: u64 = 4 << 10;
 pub struct Padding {
     /// No zeros go beyond this offset, which the records of a full segment have passed.
     limit: u64,
-    flaw: Flaw,
     /// The newest segment.
     segment: u64,
     /// Where its records ended at the last sync, and where they end now.
@@ -33,15 +31,15 @@ pub struct Padding {
 }
 
 impl Padding {
-    pub(crate) fn up_to(limit: u64, flaw: Flaw) -> Self {
-        Self { limit, flaw, ..Self::default() }
+    pub(crate) fn up_to(limit: u64) -> Self {
+        Self { limit, ..Self::default() }
     }
 
     /// The driver has written a file up to `end`.
     pub fn note_write(&mut self, file: FileId, end: u64) {
         let FileId::Segment(segment) = file else { return };
         if segment != self.segment {
-            *self = Self { segment, ..Self::up_to(self.limit, self.flaw) };
+            *self = Self { segment, ..Self::up_to(self.limit) };
         }
         self.written = self.written.max(end);
     }
@@ -55,10 +53,8 @@ impl Padding {
         }
         // A short segment gets short steps, since a restart leaves its zeros unused.
         let to = (end + (end / 4).min(LARGEST_STEP)).next_multiple_of(BLOCK).min(self.limit);
-        let resumes = planted!(ZerosOverRecords, self.flaw) && self.padded > 0;
-        let from = if resumes { self.padded } else { end };
         self.padded = to;
-        Some(from..to)
+        Some(end..to)
     }
 
     /// Where the records of the newest segment end. Its size does not show that, and a reader
@@ -76,7 +72,7 @@ mod tests {
 
     #[test]
     fn small_syncs_get_zeros_up_to_the_end_of_the_segment() {
-        let mut padding = Padding::up_to(6_100 * KB, Flaw::None);
+        let mut padding = Padding::up_to(6_100 * KB);
         let table = [
             (1, 8, Some(8..12)),
             (1, 12, None),

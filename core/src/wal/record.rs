@@ -201,14 +201,12 @@ pub(super) enum Record<'a> {
 }
 
 /// Appends `record`, which will be written at `position`, to `buffer`. Returns its checksum, which
-/// is the chain of the next record. Of a gap, only the head is appended. `chained` is false only
-/// for [`crate::config::Bug::ChecksumNotChained`].
+/// is the chain of the next record. Of a gap, only the head is appended.
 pub(super) fn put(
     buffer: &mut Vec<u8>,
     position: Position,
     chain: u32,
     record: &Record<'_>,
-    chained: bool,
 ) -> u32 {
     assert!(position.offset.is_multiple_of(ALIGN as u64), "records are aligned");
     let start = buffer.len();
@@ -219,14 +217,14 @@ pub(super) fn put(
         Record::Gap(length) => length as usize,
         _ => written - HEAD,
     };
-    seal(&mut buffer[start..], body, position, chained)
+    seal(&mut buffer[start..], body, position)
 }
 
 /// Like [`put`], for an entry whose bytes stay in `shared`; those of `record` are empty. Also
 /// returns the place in the buffer where they belong.
 pub(super) fn put_around(
     buffer: &mut Vec<u8>,
-    (position, chain, chained): (Position, u32, bool),
+    (position, chain): (Position, u32),
     record: &Record<'_>,
     shared: &[u8],
 ) -> (u32, usize) {
@@ -237,7 +235,7 @@ pub(super) fn put_around(
     patch_u32(buffer, place - 4, shared.len() as u32);
     buffer.resize(place + padded(length) - length, 0);
     let (before, padding) = buffer[start..].split_at_mut(place - start);
-    let crc = seal(before, length - HEAD, position, chained);
+    let crc = seal(before, length - HEAD, position);
     let crc = checksum(checksum(crc, shared), padding);
     patch_u32(before, 4, crc);
     (crc, place)
@@ -255,9 +253,9 @@ fn put_unsealed(buffer: &mut Vec<u8>, chain: u32, record: &Record<'_>) {
 }
 
 /// Fills in length and checksums of a record with a body of `body` bytes. Returns its checksum.
-pub(super) fn seal(bytes: &mut [u8], body: usize, position: Position, chained: bool) -> u32 {
+pub(super) fn seal(bytes: &mut [u8], body: usize, position: Position) -> u32 {
     let length = u32::try_from(body).expect("records are shorter than 4 GiB");
-    let seed = seed(position, length, chained);
+    let seed = seed(position, length);
     patch_u32(bytes, 0, length);
     let head = head_checksum(seed, bytes);
     bytes[14..16].copy_from_slice(&head.to_le_bytes());
@@ -284,21 +282,19 @@ pub(super) fn take(
     file: &[u8],
     segment: u64,
     offset: u64,
-    chained: bool,
 ) -> Result<Option<Framed<'_>>, OtherVersion> {
     let Some(bytes) = usize::try_from(offset).ok().and_then(|at| file.get(at..)) else {
         return Ok(None);
     };
-    take_at(bytes, Position { segment, offset }, chained)
+    take_at(bytes, Position { segment, offset })
 }
 
 /// The same for bytes that begin at a position.
 pub(super) fn take_at(
     bytes: &[u8],
     position: Position,
-    chained: bool,
 ) -> Result<Option<Framed<'_>>, OtherVersion> {
-    let Ok(Some((crc, chain, kind, length))) = take_head(bytes, position, chained) else {
+    let Ok(Some((crc, chain, kind, length))) = take_head(bytes, position) else {
         return Ok(None);
     };
     let body = &bytes[HEAD..HEAD + length];
@@ -319,11 +315,7 @@ pub(super) fn take_at(
 pub(super) struct OtherVersion(pub(super) u16);
 
 /// Checksum, chain, kind and length of the body, if the bytes begin with a valid record.
-fn take_head(
-    bytes: &[u8],
-    position: Position,
-    chained: bool,
-) -> Result<Option<(u32, u32, u8, usize)>, Malformed> {
+fn take_head(bytes: &[u8], position: Position) -> Result<Option<(u32, u32, u8, usize)>, Malformed> {
     let mut reader = Reader::new(bytes);
     let length = reader.u32()?;
     let crc = reader.u32()?;
@@ -338,7 +330,7 @@ fn take_head(
     }
     // The checksum of the head is cheap, so that a scan for records does not hash megabytes at each
     // step.
-    let seed = seed(position, length, chained);
+    let seed = seed(position, length);
     if head != head_checksum(seed, bytes) {
         return Ok(None);
     }
@@ -349,8 +341,7 @@ fn take_head(
 
 /// The seed of a record's checksum. It depends on position and length; two of them collide with a
 /// probability of 2^-32.
-fn seed(position: Position, length: u32, chained: bool) -> u32 {
-    let Position { segment, offset } = if chained { position } else { Position::default() };
+fn seed(Position { segment, offset }: Position, length: u32) -> u32 {
     mix(segment ^ mix(offset ^ mix(u64::from(length)))) as u32
 }
 

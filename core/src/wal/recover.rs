@@ -12,7 +12,7 @@ use super::replay::{Known, PartitionReplay};
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
-use crate::config::{Bug, Flaw, SyncedEnd, planted};
+use crate::config::SyncedEnd;
 use crate::event::Event;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
@@ -24,8 +24,6 @@ pub struct WalRecovery {
     identity: Identity,
     version: u16,
     segment_bytes: u64,
-    bug: Bug,
-    pub(crate) flaw: Flaw,
     mode: Mode,
     /// Whether to recover everything readable, even after gaps.
     salvage: bool,
@@ -79,12 +77,7 @@ enum Mode {
 
 impl WalRecovery {
     /// Starts a recovery from a directory with these files and sizes in bytes.
-    pub fn new(
-        identity: Identity,
-        segment_bytes: u64,
-        listing: &[(FileId, u64)],
-        bug: Bug,
-    ) -> Self {
+    pub fn new(identity: Identity, segment_bytes: u64, listing: &[(FileId, u64)]) -> Self {
         let mut segments = Vec::new();
         let mut snapshots = BTreeSet::new();
         for &(file, size) in listing {
@@ -100,8 +93,6 @@ impl WalRecovery {
             identity,
             version: VERSION,
             segment_bytes,
-            bug,
-            flaw: Flaw::None,
             mode: Mode::All,
             salvage: false,
             synced_end: None,
@@ -234,10 +225,8 @@ impl WalRecovery {
             }
         } else if let FileId::Segment(number) = wanted {
             let segment = (number, &*file.bytes);
-            let chained = self.is_chained();
             let mut all = self.partitions.iter_mut();
-            let same =
-                all.all(|(id, replay)| load::entries((*id, replay), segment, chained, loader));
+            let same = all.all(|(id, replay)| load::entries((*id, replay), segment, loader));
             return if same { Ok(()) } else { Err(WalError::Unsteady(wanted)) };
         }
         if self.mode == Mode::All && self.wants().is_none() {
@@ -289,7 +278,6 @@ impl WalRecovery {
         assert!(self.wants().is_none(), "all wanted files were fed");
         let new_damage = self.new_damage.unwrap_or_else(|| self.apply_damage());
         let may_be_lost = begin.peers && self.known.life == Life(0);
-        let may_be_lost = planted!(may_be_lost, self.bug, LostDiskIsNew => false);
         let mut unused_files = core::mem::take(&mut self.leftovers);
         if !new_damage {
             // After new damage, snapshots without a record stay: damage may have destroyed the
@@ -297,7 +285,7 @@ impl WalRecovery {
             unused_files.extend(self.orphans());
         }
         let number = self.next_number();
-        let mut wal = Wal::empty(self.identity, self.segment_bytes, self.bug);
+        let mut wal = Wal::empty(self.identity, self.segment_bytes);
         wal.fsync = begin.fsync;
         wal.sync_every = begin.sync_every;
         wal.damaged = self.known.damaged || new_damage || may_be_lost;
@@ -328,9 +316,8 @@ impl WalRecovery {
                 wal.syncs.full_segments.push_back(Position { segment, offset: end });
             }
         }
-        let new = Life::new(number, begin.salt);
         let last = self.known.life;
-        let life = planted!(new, self.bug, LifeReused => if last > Life(0) { last } else { new });
+        let life = Life::new(number, begin.salt);
         wal.previous_life = last;
         wal.lives = self.known.lives;
         // Below the level of release 0.8 there is no list, and after damage it may have a gap.
@@ -346,8 +333,7 @@ impl WalRecovery {
     fn search_header(&mut self, newest: usize, file: &FileContent<'_>) -> Result<(), WalError> {
         self.unsearched = newest;
         let number = self.segments[newest].0;
-        let chained = self.is_chained();
-        if let Some(header) = scan::first_header(number, &file.bytes, chained)? {
+        if let Some(header) = scan::first_header(number, &file.bytes)? {
             // A header at the start of a segment is valid whatever follows, so the search ends.
             header.check(self.version, self.identity)?;
             self.use_header(number, header);
@@ -377,21 +363,17 @@ impl WalRecovery {
 
     fn scan(&mut self, at: usize, file: &FileContent<'_>) -> Result<Scanned, WalError> {
         let (number, size) = self.segments[at];
-        let chained = self.is_chained();
         let nothing = file.unreadable.is_some() && file.bytes.is_empty() && size > 0;
         let all_counts = self.listed_holes.iter().all(|hole| hole.segment != number);
         let mut scanned = match self.scans.take(number, &file.bytes).filter(|_| all_counts) {
             _ if nothing => Scanned::unreadable(number),
-            Some(earlier) => earlier.read_on(&file.bytes, &self.listed_holes, chained)?,
-            None => Scanned::new(number, &file.bytes, &self.listed_holes, chained)?,
+            Some(earlier) => earlier.read_on(&file.bytes, &self.listed_holes)?,
+            None => Scanned::new(number, &file.bytes, &self.listed_holes)?,
         };
-        if let Some(end) = self.known_end().filter(|end| end.segment == number) {
+        if let Some(end) = self.synced_end.filter(|end| end.segment == number) {
             scanned.was_synced_until(end.offset);
         }
-        if planted!(ZerosEndTheLog, self.flaw) {
-            scanned.end_at_zeros(&file.bytes);
-        }
-        if let Some(end) = planted!(file.unreadable, self.bug, UnreadableIsTorn => None) {
+        if let Some(end) = file.unreadable {
             scanned.is_unreadable_until(end);
         }
         scanned.header().map_or(Ok(()), |header| header.check(self.version, self.identity))?;
@@ -432,44 +414,20 @@ impl WalRecovery {
             }
             if scanned.number == previous.segment {
                 found = true;
-                if self.chain_matters(previous)
-                    && scanned.tail(previous.end).chain != previous.chain
-                {
+                if previous.chain != 0 && scanned.tail(previous.end).chain != previous.chain {
                     let segment = previous.segment;
                     let to = previous.end;
                     self.found_holes.push(Hole { segment, from: to - to.min(1), to });
                 }
                 self.replay_segment(scanned, previous.end);
             } else {
-                let end = self.end_of(&scanned, false).0;
+                let end = self.end_of(&scanned).0;
                 self.replay_segment(scanned, end);
             }
         }
-        if !found && !self.is_always_torn() {
+        if !found {
             self.found_holes.push(Hole { segment: previous.segment, from: 0, to: u64::MAX });
         }
-    }
-
-    /// Whether to compare the last record of a segment with the next header.
-    fn chain_matters(&self, previous: Tail) -> bool {
-        previous.chain != 0 && self.is_chained() && !self.is_always_torn()
-    }
-
-    /// How far the log is known to have been synced, without its marks.
-    fn known_end(&self) -> Option<SyncedEnd> {
-        // That planted bug shows only without a synced end, which a driver may lack.
-        let end = planted!(self.synced_end, self.bug, UnreadableIsTorn => None);
-        planted!(end, self.flaw, LostEndIsTorn => None)
-    }
-
-    /// Whether the chain of checksums is checked.
-    fn is_chained(&self) -> bool {
-        planted!(true, self.bug, ChecksumNotChained => false)
-    }
-
-    /// Whether any bad bytes begin a torn tail.
-    fn is_always_torn(&self) -> bool {
-        planted!(false, self.bug, DamageIsTorn => true)
     }
 
     /// Replays the segments after the last header.
@@ -478,9 +436,8 @@ impl WalRecovery {
             let last = self.unreplayed.pop().expect("there is a last segment");
             self.events.push(Event::TornTail { file: FileId::Segment(last.number), offset: 0 });
         }
-        let always_torn = self.is_always_torn();
         for scanned in core::mem::take(&mut self.unreplayed) {
-            let (end, torn) = self.end_of(&scanned, always_torn);
+            let (end, torn) = self.end_of(&scanned);
             if torn {
                 let file = FileId::Segment(scanned.number);
                 self.events.push(Event::TornTail { file, offset: end });
@@ -491,9 +448,8 @@ impl WalRecovery {
 
     /// The end of the valid part of a segment without a later header, and whether a torn tail
     /// follows.
-    fn end_of(&self, scanned: &Scanned, always_torn: bool) -> (u64, bool) {
-        let listed = self.ends.get(&scanned.number).filter(|_| !always_torn);
-        listed.map_or_else(|| scanned.end(always_torn), |end| (*end, false))
+    fn end_of(&self, scanned: &Scanned) -> (u64, bool) {
+        self.ends.get(&scanned.number).map_or_else(|| scanned.end(), |end| (*end, false))
     }
 
     /// Replays the records of a segment before `end`.
@@ -501,10 +457,7 @@ impl WalRecovery {
         self.tail = scanned.tail(end);
         self.replayed.push(scanned.number);
         self.ends.insert(scanned.number, end);
-        let always_torn = self.is_always_torn();
-        if !always_torn {
-            self.found_holes.extend(scanned.holes(end));
-        }
+        self.found_holes.extend(scanned.holes(end));
         for item in &scanned.items {
             match *item {
                 Item::Record { from, end: to, content, .. } if to <= end => match content {
@@ -516,7 +469,6 @@ impl WalRecovery {
                     }
                     Content::Other(at) => self.apply(&scanned.others[at as usize]),
                 },
-                Item::Hole { .. } if always_torn => break,
                 Item::Record { .. } | Item::Hole { .. } => {}
             }
         }
@@ -586,7 +538,7 @@ impl WalRecovery {
 
     fn next_number(&self) -> u64 {
         let listed = self.segments.last().map_or(0, |segment| segment.0);
-        let synced = self.known_end().map_or(0, |end| end.segment);
+        let synced = self.synced_end.map_or(0, |end| end.segment);
         listed.max(synced).max(self.known.oldest).max(self.known.life.number()) + 1
     }
 }

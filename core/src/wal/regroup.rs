@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use super::partition::PartitionLog;
 use super::record::{Lives, SnapshotFile};
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
-use crate::config::{Bug, EngineConfig, Flaw, SyncedEnd, planted};
+use crate::config::{EngineConfig, SyncedEnd};
 use crate::event::Event;
 use crate::ids::{EngineId, Index, Life, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
@@ -53,7 +53,6 @@ pub struct Regrouping {
     lives: BTreeMap<EngineId, Lives>,
     /// Whether partitions without a record are damaged in any old log.
     damaged: bool,
-    flaw: Flaw,
 }
 
 /// By engine.
@@ -70,23 +69,18 @@ impl Regrouping {
             Identity { cluster: *cluster, node: *node, engine: *engine, engines: old.engines };
         let log = |engine| {
             let identity = Identity { engine: EngineId(engine), engines, ..old };
-            WalRecovery::new(identity, segment_bytes, &[], Bug::None).finish(Beginning::default()).1
+            WalRecovery::new(identity, segment_bytes, &[]).finish(Beginning::default()).1
         };
         let logs = NewLogs((0..engines).map(log).collect());
-        let (reading, moves, copies, ring, life, lives, damaged, flaw) = <_>::default();
-        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, lives, damaged, flaw }
-    }
-
-    /// See [`crate::Engine::plant`].
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.flaw = flaw;
+        let (reading, moves, copies, ring, life, lives, damaged) = <_>::default();
+        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, lives, damaged }
     }
 
     /// Begins to read an old engine, which has these files and sizes.
     pub fn begin_engine(&mut self, engine: EngineId, listing: &[(FileId, u64)]) {
         assert!(self.reading.is_none(), "the engine before has ended");
         self.old.engine = engine;
-        self.reading = Some(WalRecovery::new(self.old, self.segment_bytes, listing, Bug::None));
+        self.reading = Some(WalRecovery::new(self.old, self.segment_bytes, listing));
     }
 
     /// Takes the [synced end](crate::config::EngineConfig::synced_end) of that engine, before its
@@ -136,9 +130,6 @@ impl Regrouping {
                 let new = self.logs.of(id);
                 self.moves.extend(log.logged.map(|it| (it.file_id(id), from, new.identity.engine)));
                 take_over(log, new.partition(id));
-                if planted!(NewEnginesForgetVotes, self.flaw) {
-                    new.partition(id).hard_state.1 = None;
-                }
             } else if let Some(file) = log.logged
                 && self.copies.get(&id).is_none_or(|(known, _)| known.index < file.index)
             {
@@ -204,7 +195,7 @@ impl Loader for NewLogs {
         !COPIES.contains(&id)
     }
 
-    fn chunk(&mut self, _: PartitionId, _: &[u8], _: bool) {}
+    fn chunk(&mut self, _: PartitionId, _: &[u8]) {}
 
     fn end_snapshot(&mut self, id: PartitionId, last: Option<(Index, Term)>) {
         if let Some((index, term)) = last {

@@ -9,7 +9,6 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{Beginning, Wal, WalRecovery};
-use crate::config::Bug;
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::DiskBatch;
 
@@ -29,7 +28,7 @@ impl<'a, E> Rewrite<'a, E> {
         old: &'a Wal,
         perform: &'a mut dyn FnMut(&DiskBatch) -> Result<(), E>,
     ) -> Result<Self, E> {
-        let empty = WalRecovery::new(old.identity, old.segment_bytes, &[], Bug::None);
+        let empty = WalRecovery::new(old.identity, old.segment_bytes, &[]);
         let (_, new) = empty.finish(Beginning::default());
         let mut this =
             Self { old, new, disk: DiskBatch::default(), perform, complete: BTreeSet::new() };

@@ -96,14 +96,8 @@ impl Scans {
 
 impl Scanned {
     /// Scans `file` but skips `known` holes. An earlier life continued without their content, so it
-    /// must stay out even if it is readable now. `chained`: checksums depend on position and
-    /// previous record.
-    pub(super) fn new(
-        number: u64,
-        file: &[u8],
-        known: &[Hole],
-        chained: bool,
-    ) -> Result<Self, WalError> {
+    /// must stay out even if it is readable now.
+    pub(super) fn new(number: u64, file: &[u8], known: &[Hole]) -> Result<Self, WalError> {
         if known.iter().any(|hole| hole.contains(number, 0) && hole.to == u64::MAX) {
             return Ok(Self::unreadable(number));
         }
@@ -116,16 +110,11 @@ impl Scanned {
         let skipped = false;
         let empty =
             Self { number, items, others, synced, least: 0, length, sizes, intact, skipped };
-        empty.read_on(file, known, chained)
+        empty.read_on(file, known)
     }
 
     /// Continues the scan with the part of `file` that is new.
-    pub(super) fn read_on(
-        mut self,
-        file: &[u8],
-        known: &[Hole],
-        chained: bool,
-    ) -> Result<Self, WalError> {
+    pub(super) fn read_on(mut self, file: &[u8], known: &[Hole]) -> Result<Self, WalError> {
         let number = self.number;
         let known_at = |at| known.iter().find(|hole| hole.contains(number, at));
         self.sizes = sizes(file);
@@ -151,9 +140,8 @@ impl Scanned {
                 self.length = at;
                 break;
             }
-            let found = read(file, number, at, chained)?;
-            let fits =
-                |framed: &Framed<'_>| !chained || chain.is_none_or(|chain| framed.chain == chain);
+            let found = read(file, number, at)?;
+            let fits = |framed: &Framed<'_>| chain.is_none_or(|chain| framed.chain == chain);
             if let Some(framed) = found.filter(fits) {
                 let from = at;
                 at = framed.end;
@@ -164,8 +152,7 @@ impl Scanned {
             let from = at;
             at += ALIGN as u64;
             holes += 1;
-            while at < length && (holes > MOST_HOLES || read(file, number, at, chained)?.is_none())
-            {
+            while at < length && (holes > MOST_HOLES || read(file, number, at)?.is_none()) {
                 at += ALIGN as u64;
             }
             chain = None;
@@ -201,18 +188,6 @@ impl Scanned {
         self.least = end;
     }
 
-    /// For a planted bug: forgets the marks behind the first hole that has a sector of zeros.
-    pub(super) fn end_at_zeros(&mut self, file: &[u8]) {
-        for item in &self.items {
-            if let Item::Hole { from, to } = *item
-                && let Some(bytes) = file.get(from as usize..to as usize)
-                && bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= 512)
-            {
-                self.synced = self.synced.min(from);
-            }
-        }
-    }
-
     /// A segment whose file cannot be read though it is not empty.
     pub(super) fn unreadable(number: u64) -> Self {
         let items = [Item::Hole { from: 0, to: u64::MAX }].into();
@@ -225,15 +200,15 @@ impl Scanned {
     }
 
     /// The end of the valid part, as far as this segment alone shows, and whether a torn tail
-    /// follows. `always_torn`: the first hole begins the torn tail, even if it was synced.
-    pub(super) fn end(&self, always_torn: bool) -> (u64, bool) {
+    /// follows.
+    pub(super) fn end(&self) -> (u64, bool) {
         if self.length == u64::MAX {
             return (0, false);
         }
         let some = if self.intact { &[] } else { self.items.as_slice() };
         for item in some {
             if let Item::Hole { from, .. } = *item
-                && (from >= self.synced || always_torn)
+                && from >= self.synced
             {
                 return (from, true);
             }
@@ -245,13 +220,13 @@ impl Scanned {
     /// of the one `before` it.
     pub(super) fn follows_torn_tail(&self, before: &Self) -> bool {
         let previous = self.header().filter(|header| header.is_early).map(|header| header.previous);
-        let is_short = |tail: Tail| tail.segment == before.number && before.end(false).0 < tail.end;
+        let is_short = |tail: Tail| tail.segment == before.number && before.end().0 < tail.end;
         self.synced == 0 && before.length < u64::MAX && previous.is_some_and(is_short)
     }
 
     /// Whether a part of the segment may be valid.
     pub(super) fn may_be_valid(&self) -> bool {
-        self.length == u64::MAX || self.end(false).0 > 0
+        self.length == u64::MAX || self.end().0 > 0
     }
 
     /// The holes before `end`.
@@ -325,12 +300,8 @@ impl Scanned {
 }
 
 /// The first copy of the header, if it is readable.
-pub(super) fn first_header(
-    number: u64,
-    file: &[u8],
-    chained: bool,
-) -> Result<Option<Header>, WalError> {
-    match read(file, number, 0, chained)?.map(|framed| framed.record) {
+pub(super) fn first_header(number: u64, file: &[u8]) -> Result<Option<Header>, WalError> {
+    match read(file, number, 0)?.map(|framed| framed.record) {
         Some(Record::Header(header)) => Ok(Some(header)),
         Some(_) | None => Ok(None),
     }
@@ -342,6 +313,6 @@ fn sizes(file: &[u8]) -> (u64, u64) {
     (filled as u64, file.len() as u64)
 }
 
-fn read(file: &[u8], number: u64, at: u64, chained: bool) -> Result<Option<Framed<'_>>, WalError> {
-    take(file, number, at, chained).map_err(|OtherVersion(version)| WalError::Version(version))
+fn read(file: &[u8], number: u64, at: u64) -> Result<Option<Framed<'_>>, WalError> {
+    take(file, number, at).map_err(|OtherVersion(version)| WalError::Version(version))
 }

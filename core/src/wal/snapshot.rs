@@ -118,9 +118,8 @@ impl SnapshotReader {
         Self { partition, description, seen, partial: Vec::new(), is_valid: None }
     }
 
-    /// Takes the next piece. `each` gets the valid chunks that end in it, each with whether it is
-    /// the last of the snapshot.
-    pub(super) fn feed(&mut self, piece: &[u8], each: &mut dyn FnMut(&[u8], bool)) {
+    /// Takes the next piece. `each` gets the valid chunks that end in it.
+    pub(super) fn feed(&mut self, piece: &[u8], each: &mut dyn FnMut(&[u8])) {
         let mut partial = core::mem::take(&mut self.partial);
         let resumes = !partial.is_empty();
         if resumes {
@@ -148,7 +147,7 @@ impl SnapshotReader {
     fn take_chunk<'b>(
         &mut self,
         bytes: &'b [u8],
-        each: &mut dyn FnMut(&[u8], bool),
+        each: &mut dyn FnMut(&[u8]),
     ) -> Result<&'b [u8], Malformed> {
         let mut reader = Reader::new(bytes);
         let length = reader.u32()?;
@@ -167,7 +166,7 @@ impl SnapshotReader {
                 self.seen.check = checksum(self.seen.check, &crc.to_le_bytes());
                 self.seen.bytes = end;
                 self.seen.chunks = self.seen.chunks.wrapping_add(1);
-                each(chunk, self.seen.chunks == self.description.chunks);
+                each(chunk);
             }
         }
         Ok(reader.rest())

@@ -9,7 +9,6 @@ use super::record::{Position, Record, SnapshotFile};
 use super::snapshot::SnapshotWriter;
 use super::sync::InFlight;
 use super::writer::{Completion, FinishedSnapshot, OpenSnapshot, Wal};
-use crate::config::planted;
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 
@@ -134,25 +133,12 @@ impl Wal {
         snapshot.vote_floor = self.partition(partition).vote_floor;
         let valid_from = if installed { self.end() } else { Position::default() };
         if installed {
-            let bug = self.bug;
             let log = self.partition(partition);
             log.installing += 1;
-            if planted!(true, bug, SnapshotVoidsNewer => log.last < snapshot.index) {
-                log.restart(snapshot.index, snapshot.term);
-            }
+            log.restart(snapshot.index, snapshot.term);
         }
-        let mut finished = FinishedSnapshot {
-            partition,
-            snapshot,
-            installed,
-            valid_from,
-            unsynced,
-            synced,
-            logged: false,
-        };
-        if planted!(SnapshotBeforeDurable, self.bug) {
-            self.log_snapshot(&mut finished);
-        }
+        let finished =
+            FinishedSnapshot { partition, snapshot, installed, valid_from, unsynced, synced };
         self.finished.push_back(finished);
         self.log_snapshots();
     }
@@ -225,19 +211,16 @@ impl Wal {
 
     /// Writes the records of synced snapshots, in the order of completion.
     pub(super) fn log_snapshots(&mut self) {
-        while let Some(&(mut finished)) = self.finished.front()
+        while let Some(&finished) = self.finished.front()
             && finished.synced
         {
             self.finished.pop_front();
-            if !finished.logged {
-                self.log_snapshot(&mut finished);
-            }
+            self.log_snapshot(&finished);
         }
     }
 
-    fn log_snapshot(&mut self, finished: &mut FinishedSnapshot) {
+    fn log_snapshot(&mut self, finished: &FinishedSnapshot) {
         let FinishedSnapshot { partition, snapshot, installed, valid_from, .. } = *finished;
-        finished.logged = true;
         let log = self.partition(partition);
         log.logged = Some(snapshot);
         log.valid_from = log.valid_from.max(valid_from);

@@ -8,7 +8,7 @@ use alloc::collections::VecDeque;
 use super::Durable;
 use super::record::Position;
 use super::writer::{Completion, Pending, Wal};
-use crate::config::{Fsync, SyncedEnd, planted};
+use crate::config::{Fsync, SyncedEnd};
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
 use crate::time::{Instant, Span};
@@ -320,11 +320,8 @@ impl Wal {
         self.syncs.last_token.0 += 1;
         let token = self.syncs.last_token;
         let queue = target.queue();
-        let skips_sync =
-            planted!(false, self.bug, SnapshotNotSynced => self.fsync != Fsync::Always);
         disk.ops.push(match target {
             InFlight::Written(_) => DiskOp::Report { token },
-            InFlight::Snapshot if skips_sync => DiskOp::Report { token },
             InFlight::Log(_) | InFlight::Snapshot | InFlight::Chunks(..) => {
                 DiskOp::Sync { file, token }
             }

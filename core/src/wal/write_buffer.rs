@@ -75,7 +75,7 @@ impl WriteBuffer {
     /// The bytes of an entry may be `shared` instead of being in the record.
     pub(super) fn put(
         &mut self,
-        link @ (position, chain, chained): (Position, u32, bool),
+        link @ (position, chain): (Position, u32),
         record: &Record<'_>,
         shared: Option<&Arc<Vec<u8>>>,
     ) -> u32 {
@@ -96,7 +96,7 @@ impl WriteBuffer {
             self.length += entry.len() as u64;
             crc
         } else {
-            put(bytes, position, chain, record, chained)
+            put(bytes, position, chain, record)
         };
         self.length += (bytes.len() - before) as u64;
         if let Record::Gap(length) = *record {

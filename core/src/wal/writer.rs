@@ -15,7 +15,7 @@ use super::snapshot::SnapshotWriter;
 use super::sync::Syncs;
 use super::write_buffer::WriteBuffer;
 use super::{Durable, Identity};
-use crate::config::{Bug, Flaw, Fsync, planted};
+use crate::config::Fsync;
 use crate::ids::{Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 use crate::time::Span;
@@ -33,8 +33,6 @@ use crate::time::Span;
 pub struct Wal {
     pub(super) identity: Identity,
     pub(super) segment_bytes: u64,
-    pub(super) bug: Bug,
-    pub(crate) flaw: Flaw,
     pub(super) fsync: Fsync,
     pub(super) sync_every: Span,
     pub(super) life: Life,
@@ -136,7 +134,6 @@ pub(super) struct FinishedSnapshot {
     /// Bytes of the file that were not synced at its end.
     pub(super) unsynced: u64,
     pub(super) synced: bool,
-    pub(super) logged: bool,
 }
 
 impl Wal {
@@ -195,7 +192,7 @@ impl Wal {
         );
         // The first commit of a term makes everything before it durable on a majority. So a power
         // cut takes nothing that survived an earlier one and was read in between.
-        let synced = planted!(term > previous, self.bug, TermBeginsUnsynced => false);
+        let synced = term > previous;
         let end = self.end();
         // Entries that are already written must not wait for this one.
         let in_buffer = self.written;
@@ -225,16 +222,11 @@ impl Wal {
     /// Lets the entry that was just written wait for a sync, with every setting of [`Fsync`].
     pub fn sync_last_entry(&mut self) {
         let pending = self.pending.back_mut().expect("an entry was just written");
-        pending.synced |= planted!(true, self.bug, ConfigNotSynced => false);
+        pending.synced = true;
     }
 
     /// Writes a term and vote.
     pub fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>) {
-        if planted!(TermNotDurable, self.bug) {
-            let end = self.end();
-            self.notify_at(end, Durable::HardState { partition, term, vote });
-            return;
-        }
         self.prepare_segment();
         let log = self.partition(partition);
         assert!(term >= log.hard_state.0, "a partition's term only grows");
@@ -300,12 +292,10 @@ impl Wal {
     }
 
     /// A log without segments.
-    pub(super) fn empty(identity: Identity, segment_bytes: u64, bug: Bug) -> Self {
+    pub(super) fn empty(identity: Identity, segment_bytes: u64) -> Self {
         Self {
             identity,
             segment_bytes,
-            bug,
-            flaw: Flaw::None,
             fsync: Fsync::Always,
             sync_every: Span(0),
             life: Life(0),
@@ -448,8 +438,7 @@ impl Wal {
 
     fn put_with(&mut self, record: &Record<'_>, shared: Option<&Arc<Vec<u8>>>) {
         let position = self.end();
-        let chained = planted!(true, self.bug, ChecksumNotChained => false);
-        self.chain = self.buffer.put((position, self.chain, chained), record, shared);
+        self.chain = self.buffer.put((position, self.chain), record, shared);
     }
 
     fn notify_at(&mut self, end: Position, durable: Durable) {
@@ -457,13 +446,7 @@ impl Wal {
     }
 
     pub(super) fn complete_at(&mut self, end: Position, what: Completion) {
-        let synced = match what {
-            Completion::Notify(Durable::HardState { .. }) => {
-                planted!(true, self.bug, VoteNotSynced => false)
-            }
-            _ => true,
-        };
-        self.pending.push_back(Pending { end, synced, what });
+        self.pending.push_back(Pending { end, synced: true, what });
     }
 
     /// Appends a record for the next flush. Returns the position after it.

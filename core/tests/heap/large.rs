@@ -36,7 +36,7 @@ fn the_log_and_the_links_share_a_large_eventual_value() {
     // Its record has the whole value again.
     run(cluster, 0, "SELECT 1; APPEND a end", "+OK\r\n:6000003\r\n");
     // The simulator gets a copy of each batch.
-    let copies = 1 + usize::from(cfg!(feature = "planted"));
+    let copies = 1 + usize::from(cfg!(feature = "simulation"));
     assert!(cluster.most_allocated < (copies + 1) * LARGE, "{}", cluster.most_allocated);
     run(cluster, 2, "SELECT 1; GETRANGE a 6000000 -1", "+OK\r\n$3\r\nend\r\n");
 }

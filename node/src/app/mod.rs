@@ -74,7 +74,6 @@ use driftless::node::{Recovered, Settled, Stage};
 use driftless::settings::{Flags, Recipe, RingSummary, Settings, find};
 use driftless::{NodeError, log, node, offline};
 use driftless_core::Keyspace;
-use driftless_core::config::Bug;
 
 /// A replicated key-value store that speaks the Redis protocol and loses no acknowledged write.
 #[derive(Debug, Parser)]
@@ -210,11 +209,11 @@ struct DataDir {
     data_dir: PathBuf,
 }
 
-/// The text of `--version`. A build of the whole workspace shares its core with the simulator. No
-/// node turns a planted bug on, but their checks cost time.
+/// The text of `--version`. A build of the whole workspace shares its core with the simulator,
+/// whose probes cost time.
 fn version() -> &'static str {
-    if Bug::None.active(Bug::None) {
-        concat!(env!("CARGO_PKG_VERSION"), " (test build: planted bugs are compiled in)")
+    if driftless_core::config::IS_SIMULATION {
+        concat!(env!("CARGO_PKG_VERSION"), " (test build: the simulator's probes are compiled in)")
     } else {
         driftless_core::VERSION
     }

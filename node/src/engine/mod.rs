@@ -38,7 +38,6 @@ use driftless_recording::{Input, Recorder};
 use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use io_threads::IoThreads;
-pub use recover::plant;
 pub(crate) use recover::{RecoveryPlan, explain, lost_file, recover};
 
 use crate::clock::Clock;

@@ -1,11 +1,11 @@
 //! Recovery of an engine from its files.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, OnceLock};
 
 use driftless_core::budget::{Budget, Holder};
-use driftless_core::config::{EngineConfig, Flaw};
+use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
@@ -25,15 +25,6 @@ const SMALLEST_SEGMENT: u64 = 64 << 10;
 const PIECE_BYTES: usize = 1 << 20;
 /// Time between two lines on the progress of a long recovery.
 const TELL_EVERY: Span = Span::millis(5_000);
-
-static PLANTED: OnceLock<Flaw> = OnceLock::new();
-
-/// Lets a test program plant a bug in all engines that it starts later. The node's own program
-/// never calls this, and it has no effect without the core's feature `planted`.
-#[doc(hidden)]
-pub fn plant(flaw: Flaw) {
-    _ = PLANTED.set(flaw);
-}
 
 /// What the recovery of an engine knows before it reads a file.
 pub(crate) struct RecoveryPlan<'a> {
@@ -113,10 +104,9 @@ pub(crate) fn recover(
         return Err(too_large(all, process));
     }
     let mut outputs = Outputs::default();
-    let mut engine = recorder
+    let engine = recorder
         .finish_recovery(recovery, clock.now(), &mut outputs)
         .map_err(|error| explain(&error) + &first_damage(&outputs.events))?;
-    PLANTED.get().inspect(|flaw| engine.plant(**flaw));
     Ok((engine, outputs))
 }
 

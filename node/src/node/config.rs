@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use driftless_core::cluster::ClusterConfig;
-use driftless_core::config::{Bug, ClientSettings, EngineConfig, Limits, Server};
+use driftless_core::config::{ClientSettings, EngineConfig, Limits, Server};
 use driftless_core::placement::{Colocation, Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
@@ -113,7 +113,6 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
         seeds,
         incarnation: clock::wall().0,
         timing: settings.gossip.clone(),
-        bug: Bug::None,
     }
 }
 

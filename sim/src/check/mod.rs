@@ -11,8 +11,8 @@ pub mod history;
 pub(crate) mod incidents;
 pub mod losses;
 pub mod lost_writes;
+pub mod names;
 pub mod observe;
-pub mod planted;
 pub mod terms;
 pub(crate) mod wire;
 

@@ -186,15 +186,4 @@ mod tests {
         check("; SELECT 1; SET a 2", "1");
         check("send c3: SETRANGE a 0 3\nsend c3: GET a\nsend c3: SETRANGE a 0 2\nrun 1s", "2");
     }
-
-    #[test]
-    fn the_history_follows_mset() {
-        let text = "cluster nodes=3 seed=7 max_staleness=300ms bug=StaleUnbounded\n\
-                    name left = follower\nclient c1 at leader: MSET {t}a 1 {t}b 1\n\
-                    client c2 at left: READONLY\nclient c2: MGET {t}b {t}a\nrun 100ms\n\
-                    partition left | rest\nclient c1: MSET {t}a 2 {t}b 2\nrun 500ms\n\
-                    send c2: MGET {t}b {t}a\nrun 10ms";
-        let failed = replay(text).expect("it parses").failed.unwrap_or_default();
-        assert!(failed.starts_with("Linearizable"), "{failed}");
-    }
 }

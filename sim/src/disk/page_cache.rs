@@ -61,14 +61,6 @@ impl Disk {
         };
         self.files.iter().map(size).sum()
     }
-
-    /// For a planted bug: the unsynced writes can be read, but never become durable.
-    pub(crate) fn skip_syncs(&mut self) {
-        for file in self.files.iter_mut().filter(|file| !file.pending.is_empty()) {
-            file.cached = Some(file.written());
-            file.pending.clear();
-        }
-    }
 }
 
 impl File {

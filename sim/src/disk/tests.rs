@@ -47,7 +47,7 @@ fn a_start_syncs_only_the_files_that_it_reads() {
     let unread = FileId::Segment(2);
     disk.write(LOG, 0, b"first".to_vec(), 0);
     disk.write(unread, 0, b"second".to_vec(), 0);
-    disk.open(false);
+    disk.open();
     assert_eq!(disk.written_listing(), [(LOG, 5), (unread, 6)]);
     assert_eq!(*disk.sync_and_read(&mut pool, LOG).bytes, *b"first");
     disk.power_cut(&mut pool, Cut::Clean, &mut chance(1));
@@ -76,9 +76,7 @@ fn the_page_cache_shows_the_bytes_of_a_failed_sync_until_it_is_dropped() {
     assert_eq!(*disk.read(LOG).bytes, *seen);
     disk.synced(&mut pool, LOG);
     assert_ne!(disk.durable(LOG), Some(seen.as_slice()), "the cache marks the bytes as written");
-    disk.open(true);
-    assert_eq!(*disk.read(LOG).bytes, *seen);
-    disk.open(false);
+    disk.open();
     assert_eq!(Some(&*disk.read(LOG).bytes), disk.durable(LOG));
 }
 

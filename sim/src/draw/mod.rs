@@ -24,7 +24,7 @@ mod together;
 mod unkind;
 
 use driftless_core::cluster::GossipTiming;
-use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Reads, Timing};
+use driftless_core::config::{EngineConfig, Fsync, Limits, Reads, Timing};
 use driftless_core::ring::Ack;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::time::Span;
@@ -139,11 +139,6 @@ fn draw_features(root: Seed, options: &mut Options) {
     searches::draw(&mut Chance::new(root, stream::SEARCHES), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.snapshot_sync = pick(overlap, &[0, MS / 20, MS, 8 * MS]);
-}
-
-/// The configuration of a seed with a planted bug. All else is as without it.
-pub fn draw_with(seed: u64, bug: Bug) -> Options {
-    Options { bug, ..draw(seed) }
 }
 
 fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {

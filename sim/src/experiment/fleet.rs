@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use cpu_time::ThreadTime;
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
-use driftless_core::config::{Bug, EngineConfig};
+use driftless_core::config::EngineConfig;
 use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
@@ -304,7 +304,6 @@ fn gossip_config(node: NodeId) -> ClusterConfig {
         seeds: vec![address(NodeId(1))],
         incarnation: 1,
         timing: GossipTiming::default(),
-        bug: Bug::None,
     }
 }
 

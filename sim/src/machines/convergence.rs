@@ -228,6 +228,6 @@ impl Machines {
             return Some(format!("node {} is not replaced", dead.0));
         }
         let silent = Silent { overdue: if soon { nodes.clone() } else { Vec::new() }, nodes };
-        ring.plan(&silent, options.bug).map(|plan| format!("nobody carries out {plan:?}"))
+        ring.plan(&silent).map(|plan| format!("nobody carries out {plan:?}"))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::mem;
 use std::ops::Range;
 
-use driftless_core::config::{Bug, Fsync};
+use driftless_core::config::Fsync;
 use driftless_core::wal::Padding;
 use driftless_core::{DiskBatch, DiskOp, EngineId, FileId, NodeId, SyncToken};
 
@@ -112,10 +112,6 @@ impl Context<'_> {
                 DiskOp::Report { token } => {
                     self.hash.number(tag::SYNC, token.0 << 32);
                     place.worker.unsynced_since.get_or_insert(self.machines.now);
-                    if Bug::ReportedUnwritten.active(self.options.bug) {
-                        self.machines.input(node, thread, Input::Synced(*token));
-                        continue;
-                    }
                     Work::Report(*token)
                 }
                 DiskOp::Remove { file } => {

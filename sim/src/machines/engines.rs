@@ -9,7 +9,6 @@ use driftless_core::{DiskOp, EngineId};
 use crate::disk::Disk;
 use crate::machines::Context;
 use crate::machines::node::Thread;
-use crate::planted::flaws;
 use crate::pool::Pool;
 use crate::trace::{Kind, Party, tell};
 
@@ -39,7 +38,6 @@ impl Context<'_> {
     fn new_disks(&mut self, node: usize, engines: u8) -> Result<Vec<Disk>, RegroupError> {
         let mut logs =
             Regrouping::new(&self.machines.engine_config(node, 0, self.options), engines);
-        logs.plant(flaws::planted());
         let machine = &mut self.machines.nodes[node];
         let pool = &mut self.machines.pool;
         assert!(!machine.up, "a running node holds the lock of its directory");
@@ -48,7 +46,7 @@ impl Context<'_> {
             return Ok(new);
         }
         for (engine, Thread { disk, .. }) in (0..).map(EngineId).zip(&mut machine.threads) {
-            disk.open(false);
+            disk.open();
             logs.begin_engine(engine, &disk.written_listing());
             logs.note_synced_end(disk.synced_end);
             while let Some(file) = logs.wants() {

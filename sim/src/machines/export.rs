@@ -16,7 +16,6 @@ use crate::clock::EPOCH_MS;
 use crate::disk::Disk;
 use crate::machines::Context;
 use crate::machines::tracing::id_of;
-use crate::planted::flaws;
 use crate::queue::{MS, Time};
 
 /// The files of one engine.
@@ -109,7 +108,6 @@ impl Sources<'_> {
             take(&engines[at].disk.read_any(file).bytes);
         };
         let mut history = History::new(WallTime(EPOCH_MS + until.0 / MS));
-        history.plant(flaws::planted());
         for Source { config, disk } in &engines {
             history.add_source(config.clone(), &disk.all_files(), &self.ring, fetch);
         }
@@ -178,7 +176,6 @@ impl Source {
 /// Surveys all engines of a node, around their damage if they have any.
 pub(super) fn survey(engines: &[Source]) -> Survey {
     let mut all = Survey::default();
-    all.plant(flaws::planted());
     for source in engines {
         let (plain, _) = source.read(Wanted::default());
         let salvaged = || source.read(Wanted { salvage: true, ..Wanted::default() }).0;

@@ -17,7 +17,6 @@ use crate::machines::node::{Input, NEVER};
 use crate::machines::tracing::id_of;
 use crate::machines::wake_ups::CHECK_EVERY;
 use crate::machines::{Context, Machines};
-use crate::planted::flaws;
 use crate::queue::Time;
 
 /// The cluster of all simulated nodes.
@@ -50,10 +49,7 @@ impl Context<'_> {
         let machine = &mut self.machines.nodes[node];
         let number = self.options.seed ^ (node as u64 + 1) << 56 ^ u64::from(machine.boot) << 40;
         let gossip = &mut machine.gossip;
-        gossip
-            .machine
-            .insert(Cluster::new(config, Seed::from_number(number)))
-            .plant(flaws::planted());
+        gossip.machine = Some(Cluster::new(config, Seed::from_number(number)));
         gossip.incarnation = incarnation;
         gossip.wake = None;
         gossip.armed = NEVER;
@@ -114,7 +110,6 @@ impl Context<'_> {
             seeds,
             incarnation,
             timing: self.options.gossip.clone(),
-            bug: self.options.bug,
         }
     }
 

@@ -1,6 +1,6 @@
 //! The settings of a process, its pauses and its graceful shutdown.
 
-use driftless_core::config::{Bug, ClientSettings, EngineConfig, Fsync, Server};
+use driftless_core::config::{ClientSettings, EngineConfig, Fsync, Server};
 use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
@@ -16,14 +16,6 @@ use crate::queue::Time;
 use crate::trace::{Kind, Party, Process, tell};
 
 impl Context<'_> {
-    pub(crate) fn resume_machine(&mut self, node: usize, since: Time) {
-        if Bug::SleepLeftOut.active(self.options.bug) && self.machines.nodes[node].paused {
-            let now = self.machines.now;
-            self.machines.nodes[node].clock.leave_out(now, now - since);
-        }
-        self.resume(node);
-    }
-
     /// Pauses a process.
     pub(crate) fn pause(&mut self, node: usize) {
         if self.machines.nodes[node].runs() {
@@ -81,7 +73,6 @@ impl Machines {
             fsync: options.fsync,
             server: Server { run_id: self.run_id(node), ..Server::default() },
             accept_loss: self.nodes[node].accepts_loss || options.phases.accepts_loss,
-            bug: options.bug,
             ..EngineConfig::new(CLUSTER, NodeId(node as u32 + 1))
         };
         if !options.settings_differ {

@@ -18,9 +18,6 @@ const RELEASE_0_5: Level = Level(14);
 const RELEASE_0_6: Level = Level(15);
 const RELEASE_0_7: Level = Level(16);
 
-/// Seeds at this distance choose the same older nodes, with the same release.
-pub(crate) const SEED_PERIOD: u64 = 10 * 7 * RELEASE_0_7.0 as u64;
-
 /// The releases of a run.
 #[derive(Debug)]
 pub(crate) struct Releases {

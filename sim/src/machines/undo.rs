@@ -11,7 +11,6 @@ use crate::check::model::database::indexes::INDEXED;
 use crate::generate::KEYSPACES;
 use crate::machines::Context;
 use crate::machines::export::{Source, survey};
-use crate::planted::flaws;
 
 impl Context<'_> {
     /// Undoes the last flush of each keyspace of the model, by the files of some nodes.
@@ -49,7 +48,6 @@ fn undo(engines: &[&Source], ring: &Ring, keyspace: u8) -> Result<Vec<Share>, St
         take(&engines[at].disk.read_any(file).bytes);
     };
     let mut history = FlushHistory::new(WhichFlush::Last, KeyspaceSet(0).with(Keyspace(keyspace)));
-    history.plant(flaws::planted());
     for Source { config, disk } in engines {
         history.add_source(config.clone(), &disk.all_files(), ring, fetch);
     }

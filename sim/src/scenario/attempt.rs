@@ -1,17 +1,15 @@
-//! Plays a scenario for shrinking and for the record of planted bugs: with a trace only if it reads
-//! one, and with what they want to know of its run.
-
-use driftless_core::config::Bug;
+//! Plays a scenario for shrinking: with a trace only if it reads one, and with what the shrinker
+//! wants to know of its run.
 
 use super::{Error, parse, play};
-use crate::check::planted::ASSERTION;
+use crate::check::names::ASSERTION;
 use crate::connections::commands::Generated;
 use crate::queue::Time;
 use crate::run::{self, Finding};
 use crate::world::{Action, World};
 
 /// The name of the checker where an expectation is not met.
-pub(crate) const EXPECTATION: &str = "Expectation";
+const EXPECTATION: &str = "Expectation";
 
 /// What happened in a scenario.
 #[derive(Clone, Debug, Default)]
@@ -28,14 +26,11 @@ pub(crate) struct Attempt {
     pub(crate) generated: Vec<(Time, Action)>,
 }
 
-/// Plays a scenario with a planted bug, up to its first violation.
-pub(crate) fn attempt(text: &str, bug: Bug) -> Result<Attempt, Error> {
+/// Plays a scenario up to its first violation.
+pub(crate) fn attempt(text: &str) -> Result<Attempt, Error> {
     let lines = parse::parse(text)?;
     let mut world = None;
-    let prepare = |world: &mut World| {
-        world.options.bug = bug;
-        world.connections.generated = Some(Vec::new());
-    };
+    let prepare = |world: &mut World| world.connections.generated = Some(Vec::new());
     let stopped = match run::catch(|| play::play(&lines, &mut world, prepare)) {
         Ok(unmet) => unmet?.map(|what| Finding { checker: EXPECTATION.into(), what }),
         Err(what) => Some(Finding { checker: ASSERTION.into(), what }),
@@ -69,21 +64,12 @@ fn as_action(Generated { at, client, node, words }: Generated) -> (Time, Action)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::replay;
 
     #[test]
     fn an_attempt_can_read_the_trace() {
         for (word, fails) in [("seen", false), ("unseen", true)] {
             let text = format!("cluster nodes=1\nclient c1: PING\nexpect {word} PONG");
-            assert_eq!(attempt(&text, Bug::None).map(|it| it.finding.is_some()), Ok(fails));
+            assert_eq!(attempt(&text).map(|it| it.finding.is_some()), Ok(fails));
         }
-    }
-
-    #[test]
-    fn a_violation_is_reported_instead_of_the_line_that_it_stops() {
-        let text = "cluster nodes=3 bug=LeaderCountsUndurable\ndisk leader stall 1s\n\
-                    crash follower\nsend c1 at leader: SET a 1\nexpect seen never";
-        let failed = replay(text).expect("it parses").failed.expect("it fails");
-        assert!(failed.starts_with("DurableQuorum"), "{failed}");
     }
 }

@@ -12,9 +12,7 @@ mod syntax;
 
 use std::fmt;
 
-use driftless_core::config::Bug;
-
-pub(crate) use attempt::{Attempt, EXPECTATION, attempt};
+pub(crate) use attempt::{Attempt, attempt};
 
 use crate::options::Options;
 use crate::run::{self, Finding};
@@ -60,8 +58,17 @@ pub fn settings_of(text: &str) -> Result<Vec<Setting>, Error> {
     options_of(text).map(|options| changed(&options))
 }
 
-pub(crate) fn seed_of(text: &str) -> Result<u64, Error> {
-    options_of(text).map(|options| options.seed)
+/// The same scenario with another seed.
+pub fn reseeded(text: &str, seed: u64) -> String {
+    let line = |line: &str| {
+        if !line.starts_with("cluster ") {
+            return format!("{line}\n");
+        }
+        let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
+        let words: Vec<_> = words.filter(|word| !word.starts_with("seed=")).collect();
+        format!("{} seed={seed}\n", words.join(" "))
+    };
+    text.lines().map(line).collect()
 }
 
 fn options_of(text: &str) -> Result<Options, Error> {
@@ -71,39 +78,32 @@ fn options_of(text: &str) -> Result<Options, Error> {
     }
 }
 
-/// The violation or unmet expectation of a scenario with a planted bug.
-pub(crate) fn finding(text: &str, bug: Bug) -> Result<Option<Finding>, Error> {
-    attempt(text, bug).map(|attempt| attempt.finding)
+/// The violation or unmet expectation of a scenario.
+pub(crate) fn finding(text: &str) -> Result<Option<Finding>, Error> {
+    attempt(text).map(|attempt| attempt.finding)
 }
 
 /// Plays a scenario.
 pub fn replay(text: &str) -> Result<Report, Error> {
-    Ok(play_once(&parse::parse(text)?, None, Trace::new(true))?.0)
+    Ok(play_once(&parse::parse(text)?, Trace::new(true))?.0)
 }
 
-/// Plays a scenario, perhaps with a planted bug, and fills a trace, which has to be enabled. Where
-/// digests differ, the report also names the keys.
-pub fn replay_traced(text: &str, bug: Option<Bug>, trace: Trace) -> Result<(Report, Trace), Error> {
+/// Plays a scenario and fills a trace, which has to be enabled. Where digests differ, the report
+/// also names the keys.
+pub fn replay_traced(text: &str, trace: Trace) -> Result<(Report, Trace), Error> {
     let lines = parse::parse(text)?;
-    let (mut report, world) = play_once(&lines, bug, trace)?;
+    let (mut report, world) = play_once(&lines, trace)?;
     let Some(mut world) = world else { return Ok((report, Trace::default())) };
     if let Some(what) = &mut report.failed {
-        what.extend(world.differing_keys(|trace| play_once(&lines, bug, trace).ok()?.1));
+        what.extend(world.differing_keys(|trace| play_once(&lines, trace).ok()?.1));
     }
     let trace = world.finish_trace(report.failed.as_deref());
     Ok((report, trace))
 }
 
-fn play_once(
-    lines: &[syntax::Line],
-    bug: Option<Bug>,
-    trace: Trace,
-) -> Result<(Report, Option<World>), Error> {
+fn play_once(lines: &[syntax::Line], trace: Trace) -> Result<(Report, Option<World>), Error> {
     let mut world = None;
-    let prepare = |world: &mut World| {
-        world.trace = trace;
-        world.options.bug = bug.unwrap_or(world.options.bug);
-    };
+    let prepare = |world: &mut World| world.trace = trace;
     let played = run::catch(|| play::play(lines, &mut world, prepare));
     let failed = match played {
         Ok(result) => result?,

@@ -3,7 +3,7 @@
 use super::parse::Parsed;
 use super::syntax::Action;
 use crate::options::Options;
-use crate::{planted, settings};
+use crate::settings;
 
 /// The cluster that the words of these lines describe.
 pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
@@ -11,10 +11,6 @@ pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
     let mut has_timeline = false;
     for word in words {
         match word.split_once('=') {
-            Some(("bug", name)) => {
-                let known = planted::select(Some(name));
-                options.bug = known.first().ok_or_else(|| format!("unknown bug `{name}`"))?.bug;
-            }
             Some((name, value)) => settings::set(&mut options, name, value)?,
             None if word == "timeline" => has_timeline = true,
             None => return Err(format!("`{word}` is not name=value")),

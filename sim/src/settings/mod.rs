@@ -33,8 +33,8 @@ pub fn defaults() -> Options {
     Options::quiet(1, 3)
 }
 
-/// The settings that turn the [`defaults`] into these options, in that order. The planted bug and
-/// the trace are no settings.
+/// The settings that turn the [`defaults`] into these options, in that order. The trace is no
+/// setting.
 pub fn changed(options: &Options) -> Vec<Setting> {
     let mut so_far = defaults();
     let mut settings = Vec::new();

@@ -1,6 +1,6 @@
 //! A scenario with a timeline, in the form in which shrinking changes it.
 
-use driftless_core::config::{Bug, Reads};
+use driftless_core::config::Reads;
 use driftless_core::time::Span;
 
 use crate::draw::CHECKPOINTS;
@@ -43,7 +43,7 @@ impl Candidate {
     pub(super) fn of_run(options: &Options) -> Self {
         let begin = options.phases.warm_up;
         let end = begin + options.phases.faults;
-        let options = Options { bug: Bug::None, trace: false, ..options.clone() };
+        let options = Options { trace: false, ..options.clone() };
         Self { options, faults: Faults::Drawn, begin, steps: Vec::new(), end, finishes: true }
     }
 
@@ -119,7 +119,7 @@ impl Candidate {
 }
 
 /// Lines with these words, each of which begins with a word of its own.
-pub(crate) fn wrap(first: &str, next: &str, words: &[impl AsRef<str>]) -> String {
+fn wrap(first: &str, next: &str, words: &[impl AsRef<str>]) -> String {
     let mut lines = vec![first.to_owned()];
     for word in words.iter().map(AsRef::as_ref) {
         match lines.last_mut().filter(|line| line.len() + word.len() < COLUMNS) {

@@ -1,7 +1,7 @@
 //! What stays the same while a failing run shrinks.
 
 use crate::check::as_modelled;
-use crate::check::planted::ASSERTION;
+use crate::check::names::ASSERTION;
 use crate::run::Finding;
 
 /// A violation without its times, nodes, keys and values.

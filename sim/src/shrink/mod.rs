@@ -10,11 +10,8 @@ mod passes;
 
 use std::collections::BTreeSet;
 
-use driftless_core::config::Bug;
-
-pub(crate) use candidate::wrap;
-
 use crate::options::Options;
+use crate::planted;
 use crate::queue::{MS, SECOND, Time};
 use crate::run::Finding;
 use crate::scenario::{Attempt, attempt};
@@ -47,10 +44,9 @@ pub struct Shrunk {
 /// If the run does not fail, or fails without its planted bug too.
 pub fn shrink(options: &Options, events: u64) -> Result<Shrunk, String> {
     let whole = Candidate::of_run(options);
-    let played = attempt(&whole.text(), options.bug).map_err(|error| error.to_string())?;
+    let played = attempt(&whole.text()).map_err(|error| error.to_string())?;
     let Some(finding) = played.finding.clone() else { return Err("the run does not fail".into()) };
     let mut shrinker = Shrinker {
-        bug: options.bug,
         best: Best { candidate: whole, finding, generated: Vec::new() },
         rejected: BTreeSet::new(),
         is_careful: false,
@@ -88,7 +84,6 @@ struct Best {
 
 #[derive(Debug)]
 struct Shrinker {
-    bug: Bug,
     best: Best,
     /// The texts of the candidates that were of no use.
     rejected: BTreeSet<String>,
@@ -126,7 +121,7 @@ impl Shrinker {
         let is_wanted = |played: &Attempt, wanted: &Finding| {
             played.finding.as_ref().is_some_and(|found| Failure::of(found) == Failure::of(wanted))
         };
-        if let Some(played) = self.play(&text, self.bug)
+        if let Some(played) = self.play(&text)
             && is_wanted(&played, &self.best.finding)
             && (!self.is_careful || self.passes_without_bug(&text))
         {
@@ -152,12 +147,13 @@ impl Shrinker {
     }
 
     fn passes_without_bug(&mut self, text: &str) -> bool {
-        self.bug == Bug::None || self.play(text, Bug::None).is_some_and(|it| it.finding.is_none())
+        planted::chosen().is_none()
+            || planted::without_bug(|| self.play(text)).is_some_and(|it| it.finding.is_none())
     }
 
     /// Plays a scenario, unless its settings contradict each other.
-    fn play(&mut self, text: &str, bug: Bug) -> Option<Attempt> {
-        let played = attempt(text, bug).ok()?;
+    fn play(&mut self, text: &str) -> Option<Attempt> {
+        let played = attempt(text).ok()?;
         self.runs += 1;
         self.events_left = self.events_left.saturating_sub(played.events);
         Some(played)
@@ -167,7 +163,7 @@ impl Shrinker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::{draw, draw_with};
+    use crate::draw::draw;
     use crate::run::run;
     use crate::testing::by_volume;
 
@@ -176,26 +172,13 @@ mod tests {
         for options in (0..by_volume(3, 12)).map(draw) {
             let seed = options.seed;
             let drawn = Candidate::of_run(&options);
-            let played = attempt(&drawn.text(), Bug::None).expect("it parses");
+            let played = attempt(&drawn.text()).expect("it parses");
             assert_eq!(played.hash, run(options).hash, "seed {seed}");
             let stated =
                 Candidate { faults: Faults::Background, ..drawn.with_steps(played.emitted) };
-            let again = attempt(&stated.text(), Bug::None).expect("it parses");
+            let again = attempt(&stated.text()).expect("it parses");
             assert_eq!(again.hash, played.hash, "seed {seed}:\n{}", stated.text());
         }
-    }
-
-    #[test]
-    fn a_failing_seed_shrinks_to_a_few_lines() {
-        let bug = Bug::LifeReused;
-        let failing = |options: Options| Some((run(options.clone()).failed?, options));
-        let found = (0..).find_map(|seed| failing(draw_with(seed, bug)));
-        let (finding, options) = found.expect("some seed fails");
-        let shrunk = shrink(&options, EVENTS / 5).expect("it fails");
-        assert!(shrunk.text.lines().count() <= 10, "{}", shrunk.text);
-        assert_eq!(Failure::of(&shrunk.finding), Failure::of(&finding));
-        let checker = |bug| attempt(&shrunk.text, bug).map(|it| Some(it.finding?.checker));
-        assert_eq!((checker(bug), checker(Bug::None)), (Ok(Some(finding.checker)), Ok(None)));
     }
 
     #[test]

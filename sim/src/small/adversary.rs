@@ -3,10 +3,9 @@
 
 use driftless_core::rng::{Chance, Seed};
 
-use super::Planted;
 use super::network::{self, Message, Network};
 use super::trace::note;
-use crate::check::planted::ASSERTION;
+use crate::check::names::ASSERTION;
 use crate::run::{Finding, catch};
 
 /// The random streams of a seed.
@@ -24,7 +23,7 @@ pub(super) trait World: Sized + 'static {
     const ACTIONS: &'static [Action<Self>];
 
     /// Draws the settings, and starts the nodes.
-    fn new(chance: &mut Chance, planted: Planted) -> Result<Self, Finding>;
+    fn new(chance: &mut Chance) -> Result<Self, Finding>;
     fn network(&mut self) -> &mut Network;
     fn receive(&mut self, message: &Message) -> Verdict;
     /// Ends all faults, and demands progress.
@@ -111,9 +110,9 @@ pub(super) fn draw<W: World>(seed: u64) -> Vec<Step> {
 }
 
 /// An assertion of the core counts as a broken promise too.
-pub(super) fn play<W: World>(seed: u64, planted: Planted, steps: &[Step]) -> Verdict {
+pub(super) fn play<W: World>(seed: u64, steps: &[Step]) -> Verdict {
     let run = || {
-        let mut world = W::new(&mut Chance::new(Seed::from_number(seed), SETTINGS), planted)?;
+        let mut world = W::new(&mut Chance::new(Seed::from_number(seed), SETTINGS))?;
         let common = network::actions::<W>();
         let actions: Vec<_> = common.iter().chain(W::ACTIONS).collect();
         for step in steps {

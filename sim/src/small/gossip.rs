@@ -9,7 +9,6 @@ use driftless_core::cluster::{
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{ClusterId, Instant, Liveness, NodeId, Now, Span, WallTime};
 
-use super::Planted;
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
 use super::network::{Message, Network};
 use super::trace::{note, quietly};
@@ -26,7 +25,6 @@ pub(super) struct GossipWorld {
     /// The last one is the stranger.
     hosts: Vec<Host>,
     config: ClusterConfig,
-    planted: Planted,
     /// The true time, in nanoseconds.
     now: u64,
     network: Network,
@@ -61,7 +59,7 @@ impl World for GossipWorld {
         maybe(1, Self::calm),
     ];
 
-    fn new(chance: &mut Chance, planted: Planted) -> Result<Self, Finding> {
+    fn new(chance: &mut Chance) -> Result<Self, Finding> {
         let members = one_of(chance, &[3, 3, 4, 6]);
         let timing = GossipTiming {
             indirect: one_of(chance, &[1, 3]),
@@ -79,14 +77,12 @@ impl World for GossipWorld {
             seeds: (0..one_of(chance, &[1, members])).map(address).collect(),
             incarnation: 0,
             timing,
-            bug: planted.bug,
         };
         note!("{members} members join through the first {}; a stranger calls", config.seeds.len());
         let mut world = Self {
             hosts: (0..=members).map(|_| Host::default()).collect(),
             has_broken_link: config.seeds.len() > 1 && members == 3 && chance.chance(1, 2),
             config,
-            planted,
             now: 0,
             network: Network::new(members + 1, |bytes| format!("{} bytes", bytes.len())),
             chance: Chance::new(Seed::from_number(chance.bits()), 0),
@@ -211,8 +207,7 @@ impl GossipWorld {
             incarnation: one_of(&mut self.chance, &[1 + self.now / MS, 1 + self.now / MS, 1]),
             ..self.config.clone()
         };
-        let mut process = Cluster::new(config, Seed::from_number(self.chance.bits()));
-        process.plant(self.planted.flaw);
+        let process = Cluster::new(config, Seed::from_number(self.chance.bits()));
         self.hosts[at] = Host { process: Some(process), life, ..Host::default() };
         self.turn(at, |_| ())
     }

@@ -13,8 +13,7 @@ mod trace;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use driftless_core::config::{Bug, Flaw};
-
+use crate::planted;
 use crate::run::Finding;
 use adversary::{Step, World};
 
@@ -32,14 +31,6 @@ pub enum SmallWorld {
     Repair,
 }
 
-/// The planted bug of a run, if any.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct Planted {
-    bug: Bug,
-    flaw: Flaw,
-}
-
 /// A seed that has broken a promise.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -53,19 +44,7 @@ pub struct Failure {
 /// The functions of a world, without its type.
 struct Game {
     draw: fn(u64) -> Vec<Step>,
-    play: fn(u64, Planted, &[Step]) -> Result<(), Finding>,
-}
-
-impl Planted {
-    /// No bug.
-    pub const NONE: Self = Self { bug: Bug::None, flaw: Flaw::None };
-
-    /// The bug of this name, in any case and with or without dashes.
-    pub fn named(name: &str) -> Option<Self> {
-        let flaw = crate::planted::flaws::select(Some(name)).pop().map(|it| it.flaw);
-        let bug = crate::planted::select(Some(name)).pop().map(|it| it.bug);
-        flaw.map(|flaw| Self { flaw, ..Self::NONE }).or(bug.map(|bug| Self { bug, ..Self::NONE }))
-    }
+    play: fn(u64, &[Step]) -> Result<(), Finding>,
 }
 
 impl SmallWorld {
@@ -73,7 +52,7 @@ impl SmallWorld {
     pub const ALL: [Self; 4] = [Self::Raft, Self::Gossip, Self::Expiry, Self::Repair];
 
     /// Plays seeds on some threads. Returns the failure with the lowest seed.
-    pub fn search(self, seeds: Range<u64>, planted: Planted, jobs: usize) -> Option<Failure> {
+    pub fn search(self, seeds: Range<u64>, jobs: usize) -> Option<Failure> {
         let Game { draw, play } = self.game();
         let next = AtomicU64::new(seeds.start);
         let end = AtomicU64::new(seeds.end);
@@ -82,7 +61,7 @@ impl SmallWorld {
             if seed >= end.load(Ordering::Relaxed) {
                 return None;
             }
-            if let Err(finding) = play(seed, planted, &draw(seed)) {
+            if let Err(finding) = play(seed, &draw(seed)) {
                 end.fetch_min(seed, Ordering::Relaxed);
                 return Some(Failure { seed, finding });
             }
@@ -95,17 +74,16 @@ impl SmallWorld {
     }
 
     /// Tells the steps of a seed. Of a failure, it keeps only those that break the same promise.
-    pub fn story(self, seed: u64, planted: Planted) -> String {
+    pub fn story(self, seed: u64) -> String {
         let Game { draw, play } = self.game();
         let mut steps = draw(seed);
-        if let Err(first) = play(seed, planted, &steps) {
-            let fails_alike = |steps: &[Step]| {
-                play(seed, planted, steps).is_err_and(|it| it.checker == first.checker)
-            };
+        if let Err(first) = play(seed, &steps) {
+            let fails_alike =
+                |steps: &[Step]| play(seed, steps).is_err_and(|it| it.checker == first.checker);
             shrink(&mut steps, fails_alike);
         }
         trace::record(|| {
-            let Finding { checker, what } = play(seed, planted, &steps).err()?;
+            let Finding { checker, what } = play(seed, &steps).err()?;
             Some(format!("VIOLATION {checker}: {what}"))
         })
     }
@@ -113,7 +91,7 @@ impl SmallWorld {
     /// The command that plays one seed.
     pub fn reproduce(self, seed: u64) -> String {
         let name = format!("{self:?}").to_lowercase();
-        format!("cargo run --release -p driftless-sim -- small {name} --seeds {seed}..{}", seed + 1)
+        planted::command(&format!("small {name} --seeds {seed}..{}", seed + 1))
     }
 
     fn game(self) -> Game {

@@ -8,7 +8,6 @@ use driftless_core::placement::KeyspaceSet;
 use driftless_core::rng::Chance;
 use driftless_core::{ClusterId, Engine, NodeId, PartitionId, Span};
 
-use super::Planted;
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
 use super::engines::{Engines, NODES, OfEngines, Reply, Value};
 use super::network::{Message, Network};
@@ -67,15 +66,14 @@ impl World for RepairWorld {
         maybe(8, Self::remove),
     ];
 
-    fn new(chance: &mut Chance, planted: Planted) -> Result<Self, Finding> {
+    fn new(chance: &mut Chance) -> Result<Self, Finding> {
         let mut config = EngineConfig::new(ClusterId(1), NodeId(1));
-        config.bug = planted.bug;
         config.secret = chance.bits();
         config.limits.chunk_bytes = one_of(chance, &[64, 64, 1 << 16]);
         config.limits.snapshot_bytes = one_of(chance, &[64, 1 << 16]);
         config.timing.scrub_every = Span::millis(one_of(chance, &[200, 2_000]));
         let mut world = Self {
-            engines: Engines::found(config, planted.flaw, KeyspaceSet(1), chance.bits())?,
+            engines: Engines::found(config, KeyspaceSet(1), chance.bits())?,
             items: Vec::new(),
             commands: Vec::new(),
             is_healed: false,

@@ -13,7 +13,8 @@ mod world;
 
 use std::ops::Range;
 
-use crate::check::planted::ASSERTION;
+use crate::check::names::ASSERTION;
+use crate::planted;
 use crate::run::{Finding, catch};
 use world::World;
 
@@ -27,8 +28,7 @@ pub struct Outcome {
     pub trace: Vec<String>,
 }
 
-/// Plays one seed, with the bug that [`crate::planted::flaws::plant`] has chosen. A panic counts
-/// as a violation.
+/// Plays one seed. A panic counts as a violation.
 pub fn play(seed: u64) -> Outcome {
     let mut world = World::new(seed);
     let panicked = |what| Err(Finding { checker: ASSERTION.into(), what });
@@ -43,5 +43,5 @@ pub fn first_failure(mut seeds: Range<u64>) -> Option<(u64, Finding)> {
 
 /// The command that plays a seed again, and prints its trace.
 pub fn reproduce(seed: u64) -> String {
-    format!("cargo run --release -p driftless-sim -- starts --seeds {seed}..{} --trace", seed + 1)
+    planted::command(&format!("starts --seeds {seed}..{} --trace", seed + 1))
 }

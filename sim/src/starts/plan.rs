@@ -6,8 +6,6 @@ use driftless_core::NodeId;
 use driftless_core::rng::Chance;
 use driftless_core::start::{Founding, Greeting, SharedSettings, StartConfig, Target};
 
-use crate::planted::flaws;
-
 /// Whom the nodes list as their peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Peers {
@@ -96,7 +94,6 @@ impl Plan {
     /// The settings of a node on a host.
     pub(super) fn config(&self, host: usize, node: u32) -> StartConfig {
         let mut config = StartConfig::new(NodeId(node), address_of(host), self.settings(1));
-        config.flaw = flaws::planted();
         if host < self.nodes {
             config.peers = self.listed().map(|it| self.peer(it)).collect();
             config.names_peers = true;

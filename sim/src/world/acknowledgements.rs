@@ -15,7 +15,7 @@ use driftless_core::Keyspace;
 use driftless_core::ids::Key;
 use driftless_core::ring::Ack;
 
-use crate::check::planted::ACK_IS_TRUE;
+use crate::check::names::ACK_IS_TRUE;
 use crate::queue::{MS, SECOND, Time};
 use crate::world::World;
 use crate::world::process::Stop;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use driftless_core::config::{Bug, EngineConfig, Flaw, Fsync, Timing};
+use driftless_core::config::{EngineConfig, Fsync, Timing};
 use driftless_core::ids::Keyspace;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::rng::{Chance, Seed};
@@ -83,10 +83,7 @@ impl World {
         let alone = machine.alone.then(|| Arc::new(placement_of(&[config.node], &self.options, 1)));
         let placement = alone.as_ref().unwrap_or(&self.machines.placement);
         let state = &mut machine.threads[thread];
-        state.disk.open(Bug::CacheTrusted.active(config.bug));
-        if crate::planted::flaws::planted() == Flaw::KilledWritesNeverSynced {
-            state.disk.skip_syncs();
-        }
+        state.disk.open();
         let listing = state.disk.written_listing();
         let seed = Seed::from_number(number);
         state.shared_sent.clear();
@@ -156,7 +153,6 @@ impl World {
             let keyspaces = KEYSPACES.into_iter().chain([INDEXED]).map(Keyspace);
             config.ordered_keyspaces = keyspaces.fold(KeyspaceSet(0), KeyspaceSet::with);
         }
-        config.flaw = crate::planted::flaws::planted();
         config
     }
 

@@ -2,7 +2,7 @@
 
 use driftless_core::{Engine, EventualView, FileId, PartitionId, ReplicaView, Role};
 
-use crate::check::planted::RECOVERED_STAYS;
+use crate::check::names::RECOVERED_STAYS;
 use crate::check::{liveness, state_equal, users_known};
 use crate::clock::EPOCH_MS;
 use crate::machines::tracing::id_of;

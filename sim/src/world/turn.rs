@@ -12,8 +12,8 @@ use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, Instant, NodeId
 
 use crate::calls::call;
 use crate::check::message_loop::{self, Chain};
+use crate::check::names::MESSAGE_SIZE;
 use crate::check::older_node::OlderEngine;
-use crate::check::planted::MESSAGE_SIZE;
 use crate::check::{
     Moment, Violation, arrivals_fit, committed_immutable, history_kept, index_is_derived,
     short_turns, state_equal, within_budget,

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use driftless_sim::options::Options;
 use driftless_sim::run::Finding;
 use driftless_sim::swarm::{causes, swarm_until};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 #[test]
 fn a_panic_fails_only_its_seed() {
@@ -28,22 +28,12 @@ fn a_panic_fails_only_its_seed() {
 }
 
 #[test]
-fn each_report_is_printed_and_belongs_to_one_cause() {
-    let simulator = |line: &str| {
-        Command::new(env!("CARGO_BIN_EXE_driftless-sim")).args(line.split(' ')).output().unwrap()
-    };
-    let swarm =
-        simulator("swarm --seeds 0..8 --seconds 1 --bug ack-before-durable --keep-going --json");
-    let sum: Value = serde_json::from_slice(&swarm.stdout).unwrap();
-    assert_eq!((swarm.status.code(), &sum["seeds"]), (Some(1), &json!(8)));
-    let causes = sum["causes"].as_array().unwrap();
-    let printed = String::from_utf8_lossy(&swarm.stderr);
-    let seeds: Vec<_> = causes.iter().flat_map(|it| it["seeds"].as_array().unwrap()).collect();
-    assert!(seeds.iter().all(|seed| printed.contains(&format!("seed {seed}: "))), "{printed}");
-    assert_eq!(seeds.len(), printed.lines().count());
-    assert!(causes[0]["count"].as_u64() > Some(1), "{causes:?}");
-    let again = simulator(causes[0]["reproduce"].as_str().unwrap().split_once(" -- ").unwrap().1);
-    assert!(String::from_utf8_lossy(&again.stdout).contains(causes[0]["what"].as_str().unwrap()));
+fn a_planted_bug_is_refused_with_the_command_that_has_it() {
+    let words = ["run", "--seed", "0", "--bug", "quorum-is-half"];
+    let output = Command::new(env!("CARGO_BIN_EXE_driftless-sim")).args(words).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("sim/mutants.py play"), "{said}");
+    assert_eq!(output.status.code(), Some(2));
 }
 
 #[test]

@@ -4,7 +4,6 @@ mod crossing;
 mod keep_going;
 mod link_graphs;
 mod older_nodes;
-mod planted;
 mod promises;
 mod seeds;
 mod settings;
@@ -13,7 +12,6 @@ mod small;
 mod starts;
 mod trace;
 mod unfair_disks;
-mod windows;
 
 /// A run allocates many short-lived buffers.
 #[global_allocator]

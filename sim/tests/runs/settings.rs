@@ -7,9 +7,7 @@ use driftless_sim::draw::draw;
 use driftless_sim::world::World;
 
 /// The fields that no seed varies, each with the reason.
-const FIXED: [(&str, &str); 7] = [
-    ("EngineConfig.bug", "only hunts plant a bug"),
-    ("EngineConfig.flaw", "only hunts plant a bug"),
+const FIXED: [(&str, &str); 5] = [
     ("EngineConfig.cluster", "it is a name"),
     ("EngineConfig.salvages", "it follows a file that only a real node keeps"),
     ("EngineConfig.secret", "it only seeds hashes"),

@@ -1,7 +1,6 @@
 //! The machines of a node's start, under faults.
 
 use std::path::Path;
-use std::process::Command;
 
 use driftless_sim::starts::{first_failure, play, reproduce};
 use driftless_sim::testing::{called_on_this_thread, uncalled};
@@ -26,19 +25,6 @@ fn a_founding_may_race_with_a_call() {
         assert_eq!(play(seed).failed, None, "{}", reproduce(seed));
     }
     assert!(play(108_000_409).trace.concat().contains("keeps its secret"));
-}
-
-#[test]
-fn each_violation_has_its_command_if_the_seeds_keep_going() {
-    let words = "starts --seeds 0..40 --bug founds-without-order --keep-going".split(' ');
-    let output = Command::new(env!("CARGO_BIN_EXE_driftless-sim")).args(words).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
-    let count = text.matches("--trace --bug founds-without-order").count();
-    assert!(
-        count > 1 && text.ends_with(&format!("40 seeds, {count} with a violation\n")),
-        "{text}"
-    );
-    assert_eq!(output.status.code(), Some(1));
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use driftless_core::NodeId;
-use driftless_core::config::Bug;
 use driftless_sim::draw::draw;
 use driftless_sim::run::{run, run_traced};
 use driftless_sim::testing::by_volume;
@@ -137,17 +136,6 @@ fn details_and_dumps_change_no_hash() {
         trace.dump_state_at(1_000_000_000);
         assert_eq!(run(draw(seed)).hash, run_traced(draw(seed), trace).0.hash, "seed {seed}");
     }
-}
-
-#[test]
-fn digests_that_differ_are_explained_by_a_key_and_both_values() {
-    let differs = |seed| {
-        let mut options = draw(seed);
-        options.bug = Bug::ExpireByOwnClock;
-        run(options).failed.filter(|finding| finding.what.contains("state differs"))
-    };
-    let what = (0..200).find_map(differs).expect("the bug is found").what;
-    assert!(what.contains(", key ") && what.contains(" on n") && what.contains(", but "), "{what}");
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::cell::Cell;
 
 use driftless_core::bytes::put_bytes;
 use driftless_core::command::{self, Applying};
-use driftless_core::config::Bug;
 use driftless_core::offline::format1::{entry, header, load_chunk, operation};
 use driftless_core::resp::{ArgsBuffer, Reply};
 use driftless_core::store::{Store, Version};
@@ -20,7 +19,7 @@ pub fn format1(bytes: &[u8]) {
         let version = Version(u64::MAX);
         let steps = usize::MAX;
         let visited = &Cell::new(0);
-        let applying = Applying { now: WALL, version, steps, visited, bug: Bug::None };
+        let applying = Applying { now: WALL, version, steps, visited };
         let buffer = &mut ArgsBuffer::default();
         let reply = &mut Reply::nowhere();
         let applied = command::apply(&op, applying, &mut store, buffer, reply);

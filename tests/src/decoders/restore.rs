@@ -3,7 +3,6 @@
 use std::cell::Cell;
 
 use driftless_core::command::{self, Applying, Reading};
-use driftless_core::config::Bug;
 use driftless_core::rdb::checksum;
 use driftless_core::resp::{ArgsBuffer, Proto, Reply, Value, decode};
 use driftless_core::store::{Store, Version};
@@ -40,7 +39,7 @@ fn restores(store: &mut Store, name: &[u8], payload: &[u8]) -> bool {
     let steps = usize::MAX;
     let visited = &Cell::new(0);
     let mut answer = Vec::new();
-    let applying = Applying { now: WALL, version: Version(1), steps, visited, bug: Bug::None };
+    let applying = Applying { now: WALL, version: Version(1), steps, visited };
     let reply = &mut Reply::new(&mut answer, Proto::Resp2);
     let applied = command::apply(&op, applying, store, &mut ArgsBuffer::default(), reply);
     assert!(applied.is_ok(), "the operation is well formed");
@@ -55,7 +54,7 @@ fn dump(store: &Store, name: &[u8]) -> Option<Vec<u8>> {
     let spec = command::resolve(&args).expect("it is a command");
     let found = &Cell::default();
     let steps = usize::MAX;
-    let reading = Reading { log: WALL, clock: WALL, chance: 0, found, steps, bug: Bug::None };
+    let reading = Reading { log: WALL, clock: WALL, chance: 0, found, steps };
     let reply = &mut Reply::new(&mut answer, Proto::Resp2);
     let _ = command::read(spec, Keyspace(0), &args, reading, store, reply);
     match decode(&answer) {

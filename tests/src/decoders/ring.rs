@@ -1,6 +1,5 @@
 //! The ring and its changes: decoded, applied and planned on.
 
-use driftless_core::config::Bug;
 use driftless_core::ids::{Epoch, Keyspace};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::ring::{
@@ -50,14 +49,14 @@ pub(super) fn changes_samples() -> Vec<Vec<u8>> {
 fn plan_on(mut ring: Ring) {
     if let Some(since) = ring.closing().map(|closing| closing.since) {
         let mut closed = ring.clone();
-        closed.apply(&Change::EndClosing(since, Ok(())), Bug::None);
+        closed.apply(&Change::EndClosing(since, Ok(())));
         plan_on(closed);
     }
     let dead = Silent { nodes: vec![NodeId(2)], overdue: vec![NodeId(2)] };
     for silent in [&Silent::default(), &dead, &dead] {
         ring.notes(silent);
-        if let Some(plan) = ring.plan(silent, Bug::None) {
-            ring.apply(&plan, Bug::None);
+        if let Some(plan) = ring.plan(silent) {
+            ring.apply(&plan);
         }
         // The decoder refuses counters that no cluster reaches.
         if ring.epoch().0.max(ring.moved()) < u64::MAX / 2 {
@@ -78,7 +77,7 @@ fn founded_with(eventual: KeyspaceSet, changes: &[Change]) -> Ring {
     let ring = Ring::found(&placement, nodes.map(Member::new).into(), Settings::default());
     let mut ring = ring.with_eventual(eventual);
     for change in changes {
-        ring.apply(change, Bug::None);
+        ring.apply(change);
     }
     ring
 }
@@ -87,7 +86,7 @@ fn founded_with(eventual: KeyspaceSet, changes: &[Change]) -> Ring {
 fn story() -> Vec<Change> {
     let mut story: Vec<_> = (0..=4).map(|id| Change::Reached(PartitionId(id), Epoch(0))).collect();
     story.push(Change::Join(Member { zone: "east".to_owned(), ..Member::new(NodeId(4)) }));
-    story.extend(after(&story).plan(&Silent::default(), Bug::None));
+    story.extend(after(&story).plan(&Silent::default()));
     let nodes = vec![NodeId(1), NodeId(4)];
     story.extend([
         Change::Users(7),
@@ -105,7 +104,7 @@ fn story() -> Vec<Change> {
 /// A node joins a cluster with eventual keyspaces, and another one hands a partition over to it.
 fn handover() -> Vec<Change> {
     let mut story = vec![Change::Join(Member::new(NodeId(4)))];
-    story.extend(founded_with(EVENTUAL, &story).plan(&Silent::default(), Bug::None));
+    story.extend(founded_with(EVENTUAL, &story).plan(&Silent::default()));
     let ring = founded_with(EVENTUAL, &story);
     let (id, row) = ring.rows().find(|(_, row)| row.is_moving()).expect("a move has begun");
     story.extend(row.leavers().map(|node| Change::Left(id, row.epoch, node)));

@@ -20,27 +20,27 @@ fn lua_knows_nothing_of_the_store() {
 }
 
 #[test]
-fn the_node_has_no_planted_bug() {
+fn the_node_has_nothing_of_the_simulator() {
     let features = tree(&["-p", "driftless", "-e", "features,normal", "--prefix", "none"]);
     let of_core: Vec<&str> =
         features.lines().filter(|l| l.starts_with("driftless-core ")).collect();
     assert!(!of_core.is_empty(), "the node runs the core");
-    assert!(!features.contains("\"planted\""), "the node contains planted bugs:\n{features}");
+    assert!(!features.contains("\"simulation\""), "the node contains probes:\n{features}");
     assert!(!features.contains("driftless-sim"), "the node contains the simulator:\n{features}");
 }
 
 /// A build of the whole workspace shares its core with the simulator. Tests in release do not.
 #[test]
-fn a_node_with_planted_bugs_says_so() {
+fn a_test_build_says_so() {
     let output = Command::new(binary()).arg("--version").output().expect("the program starts");
     let version = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(version.contains("planted bugs"), cfg!(debug_assertions), "{version}");
+    assert_eq!(version.contains("test build"), cfg!(debug_assertions), "{version}");
 }
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_node_with_planted_bugs_is_not_measured() {
-    let refusal = format!("failed: {} has planted bugs compiled in", binary().display());
+fn a_test_build_is_not_measured() {
+    let refusal = format!("failed: {} is a test build", binary().display());
     let measure = |name: &str| {
         // The node is built already, so cargo has nothing to do.
         let mut command = Command::new(env!("CARGO_BIN_EXE_measure"));
@@ -54,9 +54,9 @@ fn a_node_with_planted_bugs_is_not_measured() {
 }
 
 #[test]
-fn the_simulator_can_plant_bugs_and_has_no_runtime() {
+fn the_simulator_probes_the_core_and_has_no_runtime() {
     let features = tree(&["-p", "driftless-sim", "-e", "features,normal", "--prefix", "none"]);
-    assert!(features.contains("driftless-core feature \"planted\""), "{features}");
+    assert!(features.contains("driftless-core feature \"simulation\""), "{features}");
     for runtime in ["tokio ", "madsim", "mio ", "async-std"] {
         let found = features.lines().find(|line| line.starts_with(runtime));
         assert_eq!(found, None, "the simulator must not depend on a runtime");

@@ -4,6 +4,7 @@
 mod dependencies;
 mod manual;
 mod packaging;
+mod planted;
 mod readme;
 mod rows;
 mod tidy;

@@ -140,8 +140,8 @@ const NODE: ImportRule = ImportRule {
     except: &["app", "lib", "main"],
 };
 
-/// The tools that play a world are outside the rule. So are `planted`, which has one such tool, and
-/// `draw`, which reads a constant of a workload.
+/// The tools that play a world are outside the rule. So is `draw`, which reads a constant of a
+/// workload.
 const SIM: ImportRule = ImportRule {
     folder: "sim/src",
     layers: &SIM_LAYERS,
@@ -156,7 +156,6 @@ const SIM: ImportRule = ImportRule {
         "lib",
         "main",
         "memory",
-        "planted",
         "recording",
         "replay_command",
         "scenario",

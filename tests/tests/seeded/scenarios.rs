@@ -2,7 +2,7 @@
 //! and the transcript of its scripted clients. Those outside the folders are stories, and keep
 //! their whole traces. A second run of each story must equal the first, and at full volume that of
 //! each scenario.
-//! Those in `scenarios/planted/` have no snapshot: `sim/tests/runs/planted.rs` plays them.
+//! Those in `scenarios/planted/` have no snapshot: they only have to pass without their bugs.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,7 +34,7 @@ fn is_story(path: &Path) -> bool {
 
 /// Returns the text for the snapshot of a scenario.
 fn play(is_story: bool, text: &str) -> Result<String, String> {
-    let played = replay_traced(text, None, Trace::new(true));
+    let played = replay_traced(text, Trace::new(true));
     let (report, trace) = played.map_err(|error| error.to_string())?;
     if let Some(what) = report.failed {
         return Err(what);
@@ -78,6 +78,18 @@ fn scenarios_succeed_and_match_their_snapshots() {
 }
 
 #[test]
+fn witnesses_pass_without_their_bugs() {
+    let mut files = scenarios();
+    files.retain(|path| path.starts_with("scenarios/planted"));
+    let failed = on_all_cores(&files, |path| {
+        let failed = replay(&read(path)).expect("it is well formed").failed;
+        failed.map(|what| format!("driftless-sim replay {}: {what}\n", path.display()))
+    });
+    let failed: String = failed.into_iter().flatten().collect();
+    assert!(failed.is_empty(), "{failed}");
+}
+
+#[test]
 fn each_scenario_of_the_readme_is_a_story() {
     let stories: Vec<_> = scenario_files().into_iter().filter(|path| is_story(path)).collect();
     assert_eq!(stories.len(), 20, "a new scenario belongs in the folder of its subject");
@@ -92,8 +104,8 @@ fn each_scenario_of_the_readme_is_a_story() {
 /// and would then pass for ever.
 #[test]
 fn each_timeline_shows_that_it_reaches_its_state() {
-    let lists = ["planted.txt", "src/planted/flaws.rs", "src/check/planted/scenarios.rs"];
-    let witnesses = lists.map(|list| read(Path::new("sim").join(list))).concat();
+    let areas = fs::read_dir(root().join("sim/planted")).expect("it has the planted bugs");
+    let witnesses: String = areas.map(|area| read(area.expect("it is listed").path())).collect();
     for path in scenario_files() {
         let name = name_of(&path);
         let text = read(&path);

@@ -13,7 +13,7 @@ use crate::command::across::excerpt::{Excerpt, Excerpts};
 use crate::command::across::execution::{Execution, Host, Setback};
 use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
-use crate::config::{EngineConfig, Flaw, planted};
+use crate::config::EngineConfig;
 use crate::ids::PartitionId;
 use crate::ring::{Level, Ring};
 use crate::rope::Bytes;
@@ -59,7 +59,7 @@ impl Batch {
     /// With `is_whole`, it locks whole partitions before any of its scripts has needed that.
     pub(crate) fn new(
         transactions: Vec<Execution>,
-        (ring, flaw): (&Ring, Flaw),
+        ring: &Ring,
         limits: BatchLimits,
         is_whole: bool,
     ) -> Self {
@@ -67,7 +67,7 @@ impl Batch {
         let partitioning = *ring.partitioning();
         let level = ring.level();
         let seed = transactions.first().map_or(0, |it| it.seed);
-        let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed, flaw };
+        let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed };
         let rounds = Rounds::new(terms);
         let excerpts = Excerpts::default();
         let mut batch =
@@ -189,8 +189,7 @@ impl Batch {
 
     /// Notes the age of its first locks, which decides whether a script may add further ones.
     pub(crate) fn note_age(&mut self, age: Span) {
-        let is_planted = planted!(TimePassesInScript, self.rounds.terms.flaw);
-        self.rounds.has_old_locks = age > Span::millis(SAME_TIME_MS) && !is_planted;
+        self.rounds.has_old_locks = age > Span::millis(SAME_TIME_MS);
     }
 
     /// Refuses the transactions that need a partition. The batch has to restart.
@@ -230,7 +229,7 @@ impl Batch {
     }
 
     fn try_advance(&mut self, host: &mut Host<'_>) -> Result<Next, Setback> {
-        let Terms { most, is_whole, flaw, .. } = self.rounds.terms;
+        let Terms { most, is_whole, .. } = self.rounds.terms;
         let Self { transactions, rounds, .. } = self;
         let mut busy = BTreeSet::new();
         let mut is_open = false;
@@ -242,11 +241,10 @@ impl Batch {
         for transaction in transactions.iter_mut().filter(|it| it.is_open()) {
             // One that may use any key runs alone.
             let is_alone = is_whole && (transaction.has_script || !transaction.reached.is_empty());
-            let is_planted = planted!(TransactionsInterleave, flaw);
-            if is_too_large(rounds, heaps) || is_alone && is_open && !is_planted {
+            if is_too_large(rounds, heaps) || is_alone && is_open {
                 break;
             }
-            if busy.is_disjoint(&transaction.locks) || is_planted {
+            if busy.is_disjoint(&transaction.locks) {
                 transaction.advance(rounds, Some(host))?;
             }
             heaps += transaction.heap();

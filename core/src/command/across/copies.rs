@@ -157,7 +157,6 @@ mod tests {
     use core::cell::Cell;
 
     use super::*;
-    use crate::config::Bug;
     use crate::ids::Keyspace;
 
     #[test]
@@ -166,7 +165,7 @@ mod tests {
         let version = Version(1);
         let now = WallTime(1);
         let visited = &Cell::new(0);
-        let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
+        let applying = Applying { now, version, steps: usize::MAX, visited };
         for page in [16, 4096] {
             let mut store = Store::with_layout(1, 0, page);
             let mut out = Vec::new();

@@ -20,7 +20,6 @@ use crate::command::scripts::export_texts;
 use crate::command::sort::formed_keys;
 use crate::command::transaction::Queued;
 use crate::command::watch::Watched;
-use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{ArgsBuffer, Reply};
@@ -79,15 +78,14 @@ pub(crate) struct Draft {
     /// Its own share in the count of its engine, and that of the other drafts.
     booked: Drafted,
     others: Drafted,
-    bug: Bug,
 }
 
 impl Draft {
     /// The draft of a locked store.
-    pub(crate) fn new(store: &Store, limits: DraftLimits, bug: Bug) -> Self {
+    pub(crate) fn new(store: &Store, limits: DraftLimits) -> Self {
         let Locks { batch, at, version, .. } = store.locks().expect("a draft needs its locks");
         let booked = Drafted { batch, ..Drafted::default() };
-        Self { booked, ..Self::at((at, version), store, limits, bug) }
+        Self { booked, ..Self::at((at, version), store, limits) }
     }
 
     /// The draft of a store that does not change while it is in use.
@@ -95,7 +93,6 @@ impl Draft {
         (now, version): (WallTime, Version),
         store: &Store,
         limits: DraftLimits,
-        bug: Bug,
     ) -> Self {
         Self {
             keys: store.scratch(),
@@ -114,7 +111,6 @@ impl Draft {
             stored: 0,
             booked: Drafted::default(),
             others: Drafted::default(),
-            bug,
         }
     }
 
@@ -218,8 +214,8 @@ impl Draft {
         visited: &Cell<usize>,
     ) -> Result<(), Unrun> {
         self.error.map_or(Ok(()), |error| Err(Unrun::Failed(error)))?;
-        let Self { now, version, bug, .. } = *self;
-        let applying = Applying { now, version, steps, visited, bug };
+        let Self { now, version, .. } = *self;
+        let applying = Applying { now, version, steps, visited };
         let calls = core::mem::take(&mut self.calls);
         let mut results = core::mem::take(&mut self.results);
         let mut reader = Reader::new(&calls[self.next..]);

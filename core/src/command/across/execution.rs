@@ -22,7 +22,6 @@ use crate::command::scripts::{
     Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, Yield,
 };
 use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
-use crate::config::planted;
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -242,8 +241,8 @@ impl Execution {
         if !self.has_current_keys(rounds) {
             return Ok(());
         }
-        let Terms { partitioning, flaw, .. } = rounds.terms;
-        let is_ordered = planted!(self.has_write, flaw, CommandsPassEachOther => false);
+        let partitioning = rounds.terms.partitioning;
+        let is_ordered = self.has_write;
         // The locks of the open commands so far. `None` stands for all keys.
         let mut busy = Some(BTreeSet::new());
         let mut earlier = core::mem::take(&mut self.attempt.open).into_iter();

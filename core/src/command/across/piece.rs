@@ -13,7 +13,6 @@ use crate::command::long::keys_of;
 use crate::command::operation::Applied;
 use crate::command::quota::Grant;
 use crate::command::run::Applying;
-use crate::config::Bug;
 use crate::effort::{self, Task};
 use crate::ids::{BatchId, Key, Keyspace, PartitionId};
 use crate::resp::{ArgsBuffer, Reply};
@@ -166,7 +165,6 @@ pub(crate) struct LongPiece {
     /// The time and the version of the locks under which it runs, and its own version.
     locks: Option<(WallTime, Version)>,
     version: Version,
-    bug: Bug,
 }
 
 impl LongPiece {
@@ -174,7 +172,7 @@ impl LongPiece {
     pub(crate) fn new(
         operations: Vec<u8>,
         place: Range<usize>,
-        Applying { version, bug, .. }: Applying<'_>,
+        Applying { version, .. }: Applying<'_>,
         store: &Store,
     ) -> Self {
         let keys = match Step::take(&operations[place.clone()]) {
@@ -183,21 +181,20 @@ impl LongPiece {
             _ => unreachable!("only pieces are long"),
         };
         let locks = store.locks().map(|it| (it.at, it.version));
-        Self { part: store.part(borrowed(&keys)), operations, place, keys, locks, version, bug }
+        Self { part: store.part(borrowed(&keys)), operations, place, keys, locks, version }
     }
 
     /// Returns the items that it has visited.
     pub(crate) fn run(&mut self) -> usize {
-        let Self { version, bug, .. } = &*self;
+        let version = self.version;
         let visited = &Cell::new(0);
         match (Step::take(&self.operations[self.place.clone()]), self.locks) {
             (Ok(Step::Finish(_, piece)), Some((now, locked))) => {
-                let applying =
-                    Applying { now, version: *version, steps: usize::MAX, visited, bug: *bug };
+                let applying = Applying { now, version, steps: usize::MAX, visited };
                 _ = piece.run(locked, applying, &mut self.part);
             }
             (Ok(Step::Keep(batch, id, piece)), None) => {
-                piece.keep(batch, id, *version, &mut self.part);
+                piece.keep(batch, id, version, &mut self.part);
             }
             _ => unreachable!("a piece runs under its locks, and partition 0 has none"),
         }

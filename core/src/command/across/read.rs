@@ -22,7 +22,6 @@ use crate::command::run::{Done, Run, Stop, View};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::{MALFORMED, Transaction};
-use crate::config::{Flaw, planted};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::resp::{Args, Proto, Reply, Value, decode};
 use crate::ring::{Level, Ring};
@@ -73,11 +72,7 @@ impl ReadAcross {
 
     /// The transaction in the arguments of EXEC, if it only reads keys of one keyspace that it
     /// names. Its calls and results may have `most` bytes.
-    pub(crate) fn new(
-        (args, proto): (&Args<'_>, Proto),
-        (ring, flaw): (&Ring, Flaw),
-        most: usize,
-    ) -> Option<Self> {
+    pub(crate) fn new((args, proto): (&Args<'_>, Proto), ring: &Ring, most: usize) -> Option<Self> {
         let partitioning = *ring.partitioning();
         let level = ring.level();
         let transaction = Transaction::parse(args).ok().filter(|_| level >= CALLS_RO.level)?;
@@ -88,7 +83,7 @@ impl ReadAcross {
         let keyspace =
             keyspaces.pop_first().filter(|_| keyspaces.is_empty() && !keys.is_empty())?;
         let terms =
-            Terms { partitioning, level, is_whole: false, most, tells_most: false, seed: 0, flaw };
+            Terms { partitioning, level, is_whole: false, most, tells_most: false, seed: 0 };
         let mut rounds = Rounds::new(terms);
         let mut sites = BTreeMap::new();
         for key in keys {
@@ -128,16 +123,14 @@ impl ReadAcross {
 
     /// Takes the replies to a pass, back to back. The read began this long `ago`.
     pub(crate) fn take(&mut self, mut replies: &[u8], ago: Span) -> Pass {
-        let flaw = self.rounds.terms.flaw;
         let mut is_validated = true;
-        let compared = planted!(32, flaw, MissingKeyNotValidated => 16);
         for (id, (_, first)) in &mut self.sites {
             let Ok(Some((Value::Bulk(bytes), length))) = decode(replies) else {
                 return Pass::Unfit;
             };
             let Some((stamp, results)) = bytes.split_first_chunk() else { return Pass::Unfit };
             is_validated &= first.is_some();
-            if first.get_or_insert(*stamp)[..compared] != stamp[..compared] {
+            if first.get_or_insert(*stamp) != stamp {
                 return Pass::Conflict;
             }
             let results = &results.to_vec().into();
@@ -147,7 +140,7 @@ impl ReadAcross {
             replies = &replies[length..];
         }
         self.rounds.lock_gap = Some(ago);
-        self.advance(planted!(is_validated, flaw, ReadNotValidated => true))
+        self.advance(is_validated)
     }
 
     fn advance(&mut self, is_validated: bool) -> Pass {
@@ -177,7 +170,7 @@ fn calls_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
         let most = Reader::new(args.at(args.len() - 2)).u64().map_err(|_| MALFORMED)?;
         let limits = DraftLimits { most: most as usize, own: usize::MAX, shared: 0 };
         let start = (reading.clock, Version(reading.chance));
-        let mut draft = Draft::at(start, store, limits, reading.bug);
+        let mut draft = Draft::at(start, store, limits);
         draft.begin(calls.to_vec());
         results = match draft.run(store, &mut Drafted::default(), (reading.steps, &Cell::new(0))) {
             Ran::Done(results) => results,

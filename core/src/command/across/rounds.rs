@@ -11,7 +11,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32};
 use crate::command::across::call::{Action, Call};
-use crate::config::{Flaw, planted};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
@@ -70,7 +69,6 @@ pub(super) struct Terms {
     /// Whether the first call tells each participant that limit.
     pub(super) tells_most: bool,
     pub(super) seed: u64,
-    pub(super) flaw: Flaw,
 }
 
 /// All calls of one attempt at a batch.
@@ -208,10 +206,9 @@ impl Rounds {
 
     /// The rest of the round goes to leaders. They first get the writes that they have missed.
     pub(super) fn address_leaders(&mut self) {
-        let is_planted = planted!(DraftMissesWrites, self.terms.flaw);
         for site in self.sites.values_mut().filter(|site| site.is_awaited()) {
             let mut missed = site.earlier_writes(site.sent);
-            if !missed.is_empty() && !is_planted {
+            if !missed.is_empty() {
                 site.numbers.splice(..0, Call::each(&missed.to_vec()).map(|_| None));
                 self.bytes += missed.len();
                 missed.append(&site.calls);

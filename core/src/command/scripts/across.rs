@@ -15,7 +15,6 @@ use crate::command::scripts::publish::Publication;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::texts::{Sha, Shelf};
 use crate::command::transaction::Queued;
-use crate::config::Bug;
 use crate::resp::{Proto, Reply};
 use crate::store::Store;
 use crate::time::Instant;
@@ -79,7 +78,7 @@ impl ScriptAcross {
         result_bytes: usize,
         interpreter: &mut Interpreter,
     ) -> Result<Self, Vec<u8>> {
-        let inputs = (seed, Clock::new(time), Bug::None);
+        let inputs = (seed, Clock::new(time));
         let begun = Script::begin(command, inputs, result_bytes, &texts, interpreter);
         let script = begun.map_err(|complaint| {
             let mut bytes = Vec::new();

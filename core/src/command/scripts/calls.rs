@@ -177,8 +177,6 @@ pub(super) struct Caller {
     pub(super) detour: Detour,
     /// The keys that the present call has added to the journal.
     saved: usize,
-    /// For a planted bug.
-    pub(super) ignores_locks: bool,
     /// The bound of the reply to one call.
     most_answered: usize,
     /// Reused memory for a command, and for its answer.
@@ -209,7 +207,6 @@ impl Caller {
             log: CallLog::default(),
             detour: Detour::default(),
             saved: 0,
-            ignores_locks: false,
             most_answered: MOST_MEMORY,
             places: ArgsBuffer::with_capacity(USUAL_WORDS),
             words: Vec::with_capacity(USUAL_BYTES),
@@ -363,7 +360,7 @@ impl Caller {
             return self.call_across(spec, args, exchange, reply).map(|()| 0);
         }
         self.check_keys(spec, args, access.store())?;
-        if refuses_locked(spec, args, access.store()) && !self.ignores_locks {
+        if refuses_locked(spec, args, access.store()) {
             // Without a guard, only a read begins while keys are locked.
             return Err(self.envelope.guard.map_or(Halt::Overdue, |_| Retry::Locked.into()).into());
         }
@@ -516,8 +513,8 @@ impl Caller {
         let reading = match *access {
             Access::Read { reading, .. } => reading,
             Access::Across { .. } => unreachable!("the participants read"),
-            Access::Write { applying: Applying { now, bug, .. }, .. } => {
-                Reading { log: now, clock: now, chance: 0, found: &unused, steps: 0, bug }
+            Access::Write { applying: Applying { now, .. }, .. } => {
+                Reading { log: now, clock: now, chance: 0, found: &unused, steps: 0 }
             }
         };
         let command = &Queued { spec, keyspace: self.keyspace, args: *args };

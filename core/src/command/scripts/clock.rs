@@ -98,7 +98,6 @@ mod tests {
 
     use super::*;
     use crate::command::{Applying, Budget, Grant};
-    use crate::config::Bug;
     use crate::store::Version;
 
     #[test]
@@ -109,7 +108,7 @@ mod tests {
             let visited = &Cell::new(0);
             let now = WallTime(7);
             let version = Version(1);
-            let applying = Applying { now, version, steps: 1, visited, bug: Bug::None };
+            let applying = Applying { now, version, steps: 1, visited };
             let access = &mut Access::Write {
                 store,
                 applying,

@@ -17,7 +17,6 @@ use crate::command::scripts::redis_table::Globals;
 use crate::command::scripts::registration::Loaded;
 use crate::command::scripts::shebang::{self, Complaint, Flags};
 use crate::command::scripts::texts::{MOST_TEXT, Sha, TOO_LONG};
-use crate::config::Flaw;
 use crate::store::Text;
 
 /// Bytes of the cached texts and programs. Beyond, the cache begins anew.
@@ -58,7 +57,6 @@ pub(crate) struct Interpreter {
     pub(crate) heaps: Heaps,
     /// By their rules.
     users: BTreeMap<Vec<u8>, Arc<User>>,
-    pub(crate) flaw: Flaw,
 }
 
 impl Interpreter {
@@ -127,11 +125,6 @@ impl Interpreter {
     fn forget_functions(&mut self) {
         self.functions = BTreeMap::new();
         self.function_bytes = 0;
-    }
-
-    /// For a planted bug: the script that was last compiled under a SHA-1.
-    pub(super) fn cached(&self, sha: Sha) -> Option<Compiled> {
-        self.programs.get(&(Source::Script, sha)).map(|(_, compiled)| compiled.clone())
     }
 
     /// The user with these rules; `None` without rules, which stands for all rights.

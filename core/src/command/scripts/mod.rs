@@ -64,7 +64,6 @@ use crate::command::spec::category::SCRIPTING;
 use crate::command::spec::flag::{NO_MANDATORY_KEYS, NOSCRIPT, READONLY, SKIP_MONITOR, STALE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::transaction::Transaction;
-use crate::config::Bug;
 use crate::ids::Keyspace;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
@@ -180,7 +179,7 @@ fn read_script<'a>(args: &Args<'a>, _: &View<'_>, _: &mut Reply<'_>) -> Done<'a>
 pub(crate) fn read_without_scripts(spec: &'static Spec, args: &Args<'_>, reply: &mut Reply<'_>) {
     let now = WallTime(0);
     let found = &Cell::default();
-    let reading = Reading { log: now, clock: now, chance: 0, found, steps: 0, bug: Bug::None };
+    let reading = Reading { log: now, clock: now, chance: 0, found, steps: 0 };
     let outcome = crate::command::read(spec, Keyspace(0), args, reading, &Store::new(0), reply);
     assert_eq!(outcome, Outcome::Done, "an empty store answers at once");
 }

@@ -10,7 +10,7 @@ use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::script::{KILLED, Progress, Script};
 use crate::command::scripts::steps_of_turn;
 use crate::command::transaction::Queued;
-use crate::config::{Bug, Limits};
+use crate::config::Limits;
 use crate::resp::{Bounded, Reply};
 use crate::store::Store;
 use crate::time::WallTime;
@@ -24,7 +24,6 @@ pub(crate) struct ScriptRead {
     log: WallTime,
     clock: WallTime,
     chance: u64,
-    bug: Bug,
     /// The earliest time that it may get from TIME.
     earliest: Micros,
     /// The keys that it has looked up.
@@ -32,11 +31,8 @@ pub(crate) struct ScriptRead {
 }
 
 impl ScriptRead {
-    pub(crate) fn new(
-        Reading { log, clock, chance, bug, .. }: Reading<'_>,
-        earliest: Micros,
-    ) -> Self {
-        Self { script: None, log, clock, chance, bug, earliest, found: Cell::default() }
+    pub(crate) fn new(Reading { log, clock, chance, .. }: Reading<'_>, earliest: Micros) -> Self {
+        Self { script: None, log, clock, chance, earliest, found: Cell::default() }
     }
 
     /// Bytes of its Lua heap.
@@ -58,12 +54,12 @@ impl ScriptRead {
         interpreter: &mut Interpreter,
         reply: &mut Bounded<'_>,
     ) -> Outcome {
-        let Self { log, clock, chance, bug, earliest, .. } = *self;
+        let Self { log, clock, chance, earliest, .. } = *self;
         let script = match &mut self.script {
             Some(script) => script,
             none => match Script::begin(
                 command,
-                (chance, Clock::new(earliest), bug),
+                (chance, Clock::new(earliest)),
                 // The room for its reply may be smaller now, but that is no reason to fail.
                 limits.result_bytes,
                 store,
@@ -76,7 +72,7 @@ impl ScriptRead {
                 }
             },
         };
-        let reading = Reading { log, clock, chance, found: &self.found, steps: 0, bug };
+        let reading = Reading { log, clock, chance, found: &self.found, steps: 0 };
         let access = &mut Access::Read { store, reading };
         let steps = &mut steps_of_turn(limits.write_steps);
         script.detour().begin_turn(limits.steps, limits.write_steps);

@@ -24,7 +24,6 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::texts::NOT_INTEGER;
 use crate::command::transaction::Queued;
-use crate::config::{Bug, Flaw, planted};
 use crate::resp::{Args, Reply, Size};
 use crate::ring::Level;
 use crate::store::{Store, Text};
@@ -65,7 +64,6 @@ pub(super) struct Script {
     loading: Option<Loading>,
     caller: Caller,
     most_heap: usize,
-    flaw: Flaw,
     /// The function of a call that waits for other partitions or another thread.
     awaited: Option<Function>,
 }
@@ -92,7 +90,7 @@ impl Script {
     /// `result_bytes` limits its heap.
     pub(super) fn begin(
         Queued { spec, keyspace, args }: &Queued<'_>,
-        (seed, clock, bug): (u64, Clock, Bug),
+        (seed, clock): (u64, Clock),
         result_bytes: usize,
         store: &Store,
         interpreter: &mut Interpreter,
@@ -108,12 +106,7 @@ impl Script {
             }
             let keys = count_keys(args, NOT_INTEGER)?;
             let (sha, text) = find_script(spec, args, &envelope, store).ok_or(NO_SCRIPT)?;
-            let compiled = match text {
-                Some(text) => interpreter.compiled(Source::Script, sha, text)?,
-                None => planted!(None, bug, CachedScriptRun => interpreter.cached(sha))
-                    .ok_or(NO_SCRIPT)?,
-            };
-            (sha, Vec::new(), compiled, keys)
+            (sha, Vec::new(), interpreter.compiled(Source::Script, sha, text)?, keys)
         };
         let only_reads = spec.has(READONLY) && !envelope.is_trial;
         if let Some(flags) = flags.filter(|flags| !flags.forbid_writes()) {
@@ -156,20 +149,8 @@ impl Script {
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
         caller.log.access_secret = interpreter.calls.access_secret;
-        caller.ignores_locks = planted!(ScriptPassesLock, interpreter.flaw);
         let loading = (is_function && callback.is_none()).then_some(loading);
-        let flaw = interpreter.flaw;
-        Ok(Self {
-            run,
-            sha,
-            result_bytes: 0,
-            name,
-            loading,
-            caller,
-            most_heap,
-            flaw,
-            awaited: None,
-        })
+        Ok(Self { run, sha, result_bytes: 0, name, loading, caller, most_heap, awaited: None })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -251,8 +232,7 @@ impl Script {
             },
             Stop::Failed(failure) => {
                 self.put_error(&text_of_error(&self.run, failure.value), failure.position, reply);
-                let is_undone = planted!(FailedScriptUndone, self.flaw);
-                return Some(if is_undone { Progress::Aborted } else { Progress::Ended });
+                return Some(Progress::Ended);
             }
             Stop::Exceeded(Limit::Steps) => Halt::Steps,
             Stop::Exceeded(Limit::Memory) => Halt::Memory,
@@ -330,8 +310,7 @@ impl Script {
             Halt::Stray(error) => {
                 let text = format!("{error}; nothing was changed");
                 self.put_error(text.as_bytes(), self.run.position(), reply);
-                let is_kept = planted!(StrayScriptKept, self.flaw);
-                return if is_kept { Progress::Ended } else { Progress::Aborted };
+                return Progress::Aborted;
             }
             Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),
             Halt::Memory => format!("needed more than {}", Size(self.most_heap)),
@@ -396,12 +375,12 @@ fn find_script<'a>(
     args: &Args<'a>,
     envelope: &Envelope<'_>,
     store: &'a Store,
-) -> Option<(Sha, Option<Text<'a>>)> {
+) -> Option<(Sha, Text<'a>)> {
     if spec.name.starts_with("evalsha") {
         let sha = Sha::parse(args.at(1))?;
-        return Some((sha, text_of(sha, store)));
+        return Some((sha, text_of(sha, store)?));
     }
-    Some((Sha(envelope.sha.try_into().ok()?), Some(Text::Whole(args.at(1)))))
+    Some((Sha(envelope.sha.try_into().ok()?), Text::Whole(args.at(1))))
 }
 
 /// The SHA-1 of a function's library, its registered name, and the library with its flags.

@@ -28,7 +28,6 @@ use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::twin::Originals;
 use crate::command::scripts::{STEPS_AN_ITEM, has_script, steps_of_turn};
 use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
-use crate::config::planted;
 use crate::resp::{ArgsBuffer, Bound, Bounded, Reply};
 use crate::ring::Level;
 use crate::store::{Rollback, Store};
@@ -264,9 +263,7 @@ impl ScriptWrite {
             (*script, published)
         } else {
             let seed = store.chance(applying.version).wrapping_add(self.place as u64);
-            // The memory of a store differs from replica to replica.
-            let seed = planted!(seed, applying.bug, ScriptDrawsOwnChance => store.memory() as u64);
-            let inputs = (seed, Clock::new(Micros::of(stamp)), applying.bug);
+            let inputs = (seed, Clock::new(Micros::of(stamp)));
             match Script::begin(command, inputs, result_bytes, store, interpreter) {
                 Ok(script) => (script, Vec::new()),
                 Err(complaint) => {
@@ -293,10 +290,8 @@ impl ScriptWrite {
                 turn.hand_back(rollback_of(command));
                 return Err(retry);
             }
-            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => {
-                store.undo_journal(rollback_of(command));
-            }
-            Progress::Aborted | Progress::Ended => self.effects.published.append(&mut published),
+            Progress::Aborted => store.undo_journal(rollback_of(command)),
+            Progress::Ended => self.effects.published.append(&mut published),
             Progress::Overdue => unreachable!("a write knows only the time of the log"),
         }
         Ok(())
@@ -311,8 +306,7 @@ fn rollback_of(script: &Queued<'_>) -> Rollback {
 impl Turn<'_> {
     /// A command of a transaction is about to run. A later script may hand all of it back.
     fn save_keys_of(&mut self, Queued { spec, keyspace, args }: &Queued<'_>) {
-        let is_forgotten = planted!(HandedBackTransactionKept, self.interpreter.flaw);
-        if self.guard.is_some() && matches!(spec.run, Run::Write(_)) && !is_forgotten {
+        if self.guard.is_some() && matches!(spec.run, Run::Write(_)) {
             keys_of(spec, args, *keyspace).for_each(|key| _ = self.store.save(key));
         }
     }
@@ -320,7 +314,7 @@ impl Turn<'_> {
     /// Undoes the operation, and stops the later commands of its connection.
     fn hand_back(&mut self, rollback: Rollback) {
         self.store.withdraw_journal(rollback);
-        if let Some(guard) = planted!(self.guard, self.interpreter.flaw, GuardHolds => None) {
+        if let Some(guard) = self.guard {
             guard.breach(self.store, self.applying.version);
         }
     }

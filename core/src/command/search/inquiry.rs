@@ -30,7 +30,6 @@ use crate::command::search::{DROP, FT_SEARCH, INFO, LIST, SEARCH_STEP, define, p
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::texts;
-use crate::config::{Flaw, planted};
 use crate::ids::{Key, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -247,23 +246,19 @@ impl Inquiry {
     /// Takes the replies to those. `may_use` tells whether its user has rights on some prefixes.
     pub(crate) fn take(
         &mut self,
-        mut replies: Vec<&[u8]>,
+        replies: &[&[u8]],
         args: &Args<'_>,
         may_use: impl FnOnce(&[&[u8]]) -> bool,
-        flaw: Flaw,
     ) -> Result<Next, Malformed> {
         let is_error = |reply: &&[u8]| reply.starts_with(b"-");
-        if planted!(SearchSkipsFailedPartition, flaw) && !replies.iter().all(is_error) {
-            replies.retain(|reply| !is_error(reply));
-        }
         if let Some(error) = replies.iter().copied().find(is_error) {
             return Ok(Next::Failed(error.to_vec()));
         }
         let was_slow = self.deferred.has_begun();
         if !was_slow && !replies.contains(&LATER) {
-            return self.end_round(&replies, args, may_use);
+            return self.end_round(replies, args, may_use);
         }
-        self.deferred.add(&replies)?;
+        self.deferred.add(replies)?;
         if self.deferred.bytes() > self.most {
             return self.reply_with(|reply| {
                 reply.takes(usize::MAX);

@@ -9,7 +9,6 @@ use super::{Leader, carry_out};
 use crate::command::{
     Applying, Collected, Outcome, Reading, encode, encode_bounded, multiplies, read, resolve,
 };
-use crate::config::Bug;
 use crate::ids::Keyspace;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::store::Version;
@@ -64,7 +63,7 @@ fn write(leader: &mut Leader, line: &str, bound: Option<usize>, steps: usize) ->
     let now = WallTime(leader.log);
     let version = Version(1000);
     let visited = &Cell::new(0);
-    let applying = Applying { now, version, steps, visited, bug: Bug::None };
+    let applying = Applying { now, version, steps, visited };
     String::from_utf8_lossy(&carry_out(&op, applying, &mut leader.store)).trim_end().into()
 }
 
@@ -120,8 +119,7 @@ fn a_read_beyond_its_bound_gets_only_an_error() {
         let found = &Cell::default();
         let now = WallTime(leader.log);
         let steps = usize::MAX;
-        let bug = Bug::None;
-        let reading = Reading { log: now, clock: now, chance: 5, found, steps, bug };
+        let reading = Reading { log: now, clock: now, chance: 5, found, steps };
         let reply = &mut Reply::new(&mut out, Proto::Resp2).within(BOUND);
         let outcome = with_args(line, |args| {
             let spec = resolve(args).expect("it is a command");

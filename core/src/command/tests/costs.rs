@@ -12,7 +12,6 @@ use crate::command::{
     Applying, Growth, Quota, Scope, Spec, encode_bounded, encode_quota, every, largest_reply,
     resolve,
 };
-use crate::config::Bug;
 use crate::ids::{KEYSPACES, Keyspace};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
@@ -113,7 +112,7 @@ fn write(spec: &Spec, args: &Args<'_>, quota: u64, leader: &mut Leader) -> (Vec<
     let now = WallTime(leader.log);
     let version = Version(1000);
     let visited = &Cell::new(0);
-    let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
+    let applying = Applying { now, version, steps: usize::MAX, visited };
     let reply = carry_out(&op, applying, &mut leader.store);
     (reply, size(leader).saturating_sub(before))
 }

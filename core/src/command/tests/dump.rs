@@ -7,7 +7,6 @@ use core::cell::Cell;
 
 use super::{Leader, carry_out, check_in, check_story, words_of};
 use crate::command::{Applying, Reading, encode_bounded, read, resolve};
-use crate::config::Bug;
 use crate::ids::{Key, Keyspace, NodeId};
 use crate::rdb::checksum;
 use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
@@ -156,7 +155,7 @@ fn compressed_strings_count_against_the_bound_of_a_write() {
         let now = WallTime(1000);
         let version = Version(1);
         let visited = &Cell::new(0);
-        let applying = Applying { now, version, steps: 256, visited, bug: Bug::None };
+        let applying = Applying { now, version, steps: 256, visited };
         let answer = carry_out(&op, applying, &mut leader.store);
         assert_eq!(answer.starts_with(b"-ERR the write would store"), stored == ":0");
         assert_eq!(leader.line("STRLEN k"), stored);
@@ -175,8 +174,7 @@ fn the_dump_of_a_stream_ends_at_the_bound_of_an_answer() {
     let args = buffer.compose(&mut bytes, &[b"DUMP", b"k"]);
     let log = WallTime(1000);
     let found = &Cell::default();
-    let bug = Bug::None;
-    let reading = Reading { log, clock: log, chance: 0, found, steps: usize::MAX, bug };
+    let reading = Reading { log, clock: log, chance: 0, found, steps: usize::MAX };
     let reply = &mut Reply::new(&mut out, Proto::Resp2).within(8192);
     let _ =
         read(resolve(&args).expect("a command"), Keyspace(0), &args, reading, &leader.store, reply);

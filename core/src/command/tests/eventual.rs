@@ -75,8 +75,7 @@ impl Mirror {
         let steps = usize::MAX;
         if let Run::Read(_) = spec.run {
             let found = &Cell::default();
-            let bug = Bug::None;
-            let reading = Reading { log: now, clock: now, chance: 5, found, steps, bug };
+            let reading = Reading { log: now, clock: now, chance: 5, found, steps };
             assert_eq!(read(spec, keyspace, args, reading, first.view(), reply), Outcome::Done);
         } else if let Err(refusal) = check(spec, args) {
             refusal.put(reply);

@@ -167,7 +167,7 @@ fn with_rows(rows: usize) -> Leader {
 fn items_of_last(leader: &mut Leader, steps: usize) -> Option<usize> {
     let visited = &Cell::new(0);
     let now = WallTime(leader.log);
-    let applying = Applying { now, version: Version(99), steps, visited, bug: Bug::None };
+    let applying = Applying { now, version: Version(99), steps, visited };
     let buffer = &mut ArgsBuffer::default();
     let applied = apply(&leader.op, applying, &mut leader.store, buffer, &mut Reply::nowhere());
     matches!(applied, Ok(Applied::Whole(_))).then(|| visited.get())

@@ -37,7 +37,6 @@ use crate::command::{
     Applied, Applying, Found, LongCommand, LongResult, Outcome, Reading, apply, check, encode,
     read, resolve,
 };
-use crate::config::Bug;
 use crate::ids::Keyspace;
 use crate::resp::{ArgsBuffer, Proto, Reply};
 use crate::store::{Store, Version};
@@ -132,7 +131,7 @@ impl Leader {
                 let version = Version(self.version);
                 let steps = self.steps;
                 let visited = &Cell::new(0);
-                let applying = Applying { now, version, steps, visited, bug: Bug::None };
+                let applying = Applying { now, version, steps, visited };
                 return carry_out(&self.op, applying, &mut self.store);
             }
         } else {
@@ -140,8 +139,7 @@ impl Leader {
             let clock = WallTime(self.clock);
             let found = &self.found;
             let steps = self.steps;
-            let bug = Bug::None;
-            let reading = Reading { log, clock, chance: 5, found, steps, bug };
+            let reading = Reading { log, clock, chance: 5, found, steps };
             let before = found.get();
             let outcome = read(spec, self.keyspace, &args, reading, &self.store, &mut reply);
             assert!(outcome == Outcome::Done || out.is_empty(), "it answers nothing yet");

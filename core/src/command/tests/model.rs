@@ -11,7 +11,6 @@ use crate::command::tests::Leader;
 use crate::command::tests::carry_out;
 use crate::command::tests::eventual::Mirror;
 use crate::command::{Applying, encode_expire};
-use crate::config::Bug;
 use crate::rng::{Chance, Seed};
 use crate::store::{Store, Version};
 use crate::time::WallTime;
@@ -215,7 +214,7 @@ fn follow(leader: &Leader, replica: &mut Store, steps: usize) {
     let now = WallTime(leader.log);
     let version = Version(leader.version);
     let visited = &Cell::new(0);
-    carry_out(&leader.op, Applying { now, version, steps, visited, bug: Bug::None }, replica);
+    carry_out(&leader.op, Applying { now, version, steps, visited }, replica);
 }
 
 fn reload(leader: &mut Leader, chance: &mut Chance) -> Store {
@@ -262,7 +261,7 @@ pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<Str
             let version = Version(leader.version);
             let steps = usize::MAX;
             let visited = &Cell::new(0);
-            let applying = Applying { now, version, steps, visited, bug: Bug::None };
+            let applying = Applying { now, version, steps, visited };
             carry_out(&leader.op, applying, &mut leader.store);
         }
         if chance.chance(1, 100) && !leader.store.snapshot_in_progress() {

@@ -7,7 +7,6 @@ use core::cell::Cell;
 
 use crate::command::tests::Leader;
 use crate::command::{Applying, apply, encode_expire, resolve, verify, written};
-use crate::config::Bug;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::rng::{Chance, Seed};
 use crate::store::{Store, Version};
@@ -107,7 +106,6 @@ fn damaged_operations_do_no_harm() {
                 version: Version(step),
                 steps: usize::MAX,
                 visited: &Cell::new(0),
-                bug: Bug::None,
             };
             let known = verify(&bytes);
             let applied = apply(&bytes, applying, &mut store, &mut buffer, &mut Reply::nowhere());

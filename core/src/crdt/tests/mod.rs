@@ -2,8 +2,6 @@
 
 mod model;
 mod pairs;
-#[cfg(feature = "planted")]
-mod planted;
 mod stories;
 
 use alloc::collections::BTreeMap;
@@ -15,7 +13,6 @@ use core::cell::Cell;
 use super::*;
 use crate::command::spec::flag::WRITE;
 use crate::command::{Found, Outcome, Reading, Scope, check, read, refusal_in_eventual, resolve};
-use crate::config::Bug;
 use crate::ids::{ClusterId, KEYSPACES, NodeId};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::store::{Content, Field, Type};
@@ -98,8 +95,7 @@ impl Replica {
         if !spec.has(WRITE) && spec.scope != Scope::Exec {
             let found = &Cell::new(Found::default());
             let steps = usize::MAX;
-            let bug = Bug::None;
-            let reading = Reading { log: now, clock: now, chance: 5, found, steps, bug };
+            let reading = Reading { log: now, clock: now, chance: 5, found, steps };
             let outcome = read(spec, self.keyspace, args, reading, self.crdt.view(), reply);
             assert_eq!(outcome, Outcome::Done);
         } else if let Err(refusal) = check(spec, args) {

@@ -9,8 +9,8 @@ use super::*;
 use crate::command::{Applied, Applying, Collected, apply, encode};
 use crate::store::Version;
 
-/// The number of histories. The test of planted bugs plays the same.
-pub(super) const SEEDS: u64 = 100;
+/// The number of histories.
+const SEEDS: u64 = 100;
 
 /// The commands. Words in angle brackets are drawn.
 const COMMANDS: &[&str] = &[
@@ -79,9 +79,9 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, bug: Bug) -> Self {
+    fn new(seed: u64) -> Self {
         let node = |actor| {
-            let mut replica = Replica::new(actor, &EngineConfig { bug, ..tight() });
+            let mut replica = Replica::new(actor, &tight());
             replica.now += actor * (seed % 40);
             let snapshot = replica.snapshot();
             let held = BTreeSet::new();
@@ -152,7 +152,7 @@ impl World {
         let version = Version(u64::MAX);
         let steps = usize::MAX;
         let visited = &Cell::new(0);
-        let applying = Applying { now, version, steps, visited, bug: Bug::None };
+        let applying = Applying { now, version, steps, visited };
         let reply = &mut Reply::new(&mut wanted, Proto::Resp2);
         let applied = apply(&operation, applying, &mut plain, &mut ArgsBuffer::default(), reply);
         assert!(matches!(applied, Ok(Applied::Whole(0))));
@@ -319,8 +319,8 @@ impl Node {
 }
 
 /// Plays a history. Returns how often a purge was half done.
-pub(super) fn play(seed: u64, bug: Bug) -> usize {
-    let mut world = World::new(seed, bug);
+fn play(seed: u64) -> usize {
+    let mut world = World::new(seed);
     (0..600).for_each(|_| world.step());
     world.converge();
     world.busy
@@ -328,6 +328,6 @@ pub(super) fn play(seed: u64, bug: Bug) -> usize {
 
 #[test]
 fn replicas_converge_whatever_is_lost_repeated_or_late() {
-    let busy: usize = (0..SEEDS).map(|seed| play(seed, Bug::None)).sum();
+    let busy: usize = (0..SEEDS).map(play).sum();
     assert!(busy > 100, "only {busy} steps have met a purge");
 }

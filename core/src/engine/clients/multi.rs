@@ -19,7 +19,6 @@ use crate::command::{
     self, Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
     home_of_swap, may_cross, may_join,
 };
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of};
 use crate::engine::clients::parked::across;
@@ -146,9 +145,7 @@ impl Clients {
         if transaction.has_new_rights && !self.still_allows(&transaction, ticket, context) {
             return context.reply(ticket, proto, |reply| reply.error(ABORTED_BY_RIGHTS));
         }
-        let watches_across = transaction.is_across && transaction.collected.watched() > 0;
-        let is_planted = planted!(WatchAcrossAlwaysFails, context.flaw) && watches_across;
-        if transaction.outdated || is_planted {
+        if transaction.outdated {
             return context.reply(ticket, proto, put_nothing);
         }
         if transaction.spread {
@@ -315,7 +312,7 @@ impl Clients {
     ) {
         let most = answers_most(context.config.limits.result_bytes);
         let long = context.counts.long;
-        while let Some((other, ticket)) = context.sessions.next_in_exec(id, context.flaw) {
+        while let Some((other, ticket)) = context.sessions.next_in_exec(id) {
             let running = context.counts.long.saturating_sub(long) as usize;
             let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
             if is_full && may_be_left_out(other.spec) {

@@ -31,7 +31,7 @@ impl Partition {
         if let Some(eventual) = &mut self.eventual {
             return eventual.link_reset(node, context);
         }
-        self.outbox.peer_reset(node, context.config.bug);
+        self.outbox.peer_reset(node);
         self.replica.as_mut().is_some_and(|it| it.peer_heard(context)) || self.has_commands()
     }
 
@@ -44,7 +44,7 @@ impl Partition {
         if let Some(eventual) = &mut self.eventual {
             return eventual.link_reset(node, context);
         }
-        self.outbox.peer_restarted(node, context.config.bug);
+        self.outbox.peer_restarted(node);
         self.replica.as_mut().is_some_and(|it| it.peer_restarted(node, context))
             || self.has_commands()
     }
@@ -96,7 +96,7 @@ impl Partition {
         if let Some(eventual) = &mut self.eventual {
             return eventual.link_reset(node, context);
         }
-        self.outbox.peer_reset(node, context.config.bug);
+        self.outbox.peer_reset(node);
         self.replica.as_mut().is_some_and(|it| it.link_reset(node, context)) || self.has_commands()
     }
 }

@@ -3,7 +3,6 @@
 
 use alloc::boxed::Box;
 
-use crate::config::planted;
 use crate::context::{Context, Origin};
 use crate::engine::partitions::leads::Leadership;
 use crate::eventual::EventualPartition;
@@ -31,8 +30,6 @@ pub(in crate::engine) struct Partition {
     pub(in crate::engine) reported: Option<Epoch>,
     /// The epoch at which this process has deleted its replica.
     pub(in crate::engine) deleted_at: Option<Epoch>,
-    /// For a planted bug: whether any ring has left its present replica out.
-    pub(in crate::engine) condemned: bool,
     /// The memory of its keys after its last turn.
     memory: usize,
     /// Whether it will finish at the end of this turn.
@@ -56,7 +53,6 @@ impl Partition {
             known: None,
             reported: None,
             deleted_at: None,
-            condemned: false,
             memory: 0,
             touched: false,
             deadline: None,
@@ -168,7 +164,7 @@ impl Partition {
         } else if let Some(eventual) = &mut self.eventual {
             return eventual.finish(context);
         }
-        if planted!(context.begun, context.config.bug, LifeReused => true) {
+        if context.begun {
             self.outbox.flush(self.id, self.replica.as_ref(), context);
         }
         let replica = self.replica.as_ref().and_then(|replica| replica.deadline(context));

@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::PartitionId;
@@ -50,7 +50,7 @@ impl Strays {
         let id = partition.id;
         let elsewhere = context.ring.row(id).target.first().is_some_and(|node| *node != me);
         let leads = partition.leader() == Some(me);
-        if leads && planted!(elsewhere, context.config.bug, HandsOnward => true) {
+        if leads && elsewhere {
             self.partitions.insert(id);
         } else {
             self.partitions.remove(&id);
@@ -128,9 +128,7 @@ fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
     if now < partition.home.not_before || !replicas.iter().all(|node| steady(*node)) {
         return false;
     }
-    let behind = replicas.iter().position(|node| *node == me).unwrap_or_default() + 1;
-    let onward = replicas[behind % replicas.len()];
-    let to = planted!(replicas[0], context.config.bug, HandsOnward => onward);
+    let to = replicas[0];
     if context.peers.peer(to).is_some_and(|peer| peer.builds_index) {
         return false;
     }

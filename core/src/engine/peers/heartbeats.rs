@@ -3,7 +3,7 @@
 
 use core::hint::cold_path;
 
-use crate::config::{Fsync, Timing, planted};
+use crate::config::{Fsync, Timing};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
@@ -177,8 +177,7 @@ impl Heartbeats {
             direct: peer.near,
             needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
-            skips_syncs: context.config.fsync != Fsync::Always
-                && planted!(knows_syncs, context.flaw, MessageAboveLevel => true),
+            skips_syncs: context.config.fsync != Fsync::Always && knows_syncs,
             builds_index: self.builds_index,
             loads_index: peers.loads_index,
             leads: self.leads.ours(peer.node),
@@ -293,7 +292,6 @@ impl Heartbeats {
             peer.changed_at = now;
         }
         let lost = peer.note_published(heartbeat.life, heartbeat.published);
-        let lost = planted!(lost, context.flaw, RestartClosesSubscribers => lost || restarted);
         let has_ring = heartbeat.epoch > Epoch(0) || context.ring.is_fixed();
         peer.lives.note(heartbeat.life, heartbeat.lives, has_ring);
         let has_news_of_lives = peer.lives != heard_lives;
@@ -357,8 +355,7 @@ impl Heartbeats {
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
         let own = Now { mono: now, wall: self.wall };
         let timing = &context.config.timing;
-        let is_believed = context.peers.believes(from, heartbeat.wall, own, timing);
-        if planted!(is_believed, context.flaw, LateHeartbeatSetsClock => true) {
+        if context.peers.believes(from, heartbeat.wall, own, timing) {
             context.peers.clock(from, heartbeat.wall, now);
         }
     }

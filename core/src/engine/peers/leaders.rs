@@ -11,7 +11,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u32, put_u64};
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::{NodeId, PartitionId, Term};
@@ -48,9 +47,7 @@ impl Announcer {
             forget_outdated(partitions, context);
             seek_successors(partitions, context);
         }
-        if !planted!(LeadersUnannounced, context.flaw) {
-            self.announce(repeats, partitions, context);
-        }
+        self.announce(repeats, partitions, context);
     }
 
     fn announce(&mut self, repeats: bool, partitions: &Partitions, context: &mut Context<'_>) {

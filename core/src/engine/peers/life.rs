@@ -3,7 +3,6 @@
 //! Another node may know a later life than this one. Then the disk here has forgotten it, and the
 //! engine begins a life above that one.
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Shared};
@@ -26,8 +25,7 @@ pub(in crate::engine) fn remember(partitions: &Partitions, context: &mut Context
 /// Writes what is known of lives to the log, unless that has it.
 pub(super) fn store(context: &mut Context<'_>) {
     let may_store = context.ring.level() >= Level::RELEASE_0_8;
-    if planted!(may_store, context.flaw, LivesNotStored => false) && !context.peers.has_stored_lives
-    {
+    if may_store && !context.peers.has_stored_lives {
         context.peers.has_stored_lives = true;
         context.wal.note_lives(context.peers.encode_lives(), context.now.mono);
     }
@@ -50,14 +48,14 @@ impl Engine {
         heartbeat: &Heartbeat<'_>,
         out: &mut Outputs,
     ) -> bool {
-        let Shared { peers, life, flaw, begun, ring, .. } = &mut self.shared;
+        let Shared { peers, life, begun, ring, .. } = &mut self.shared;
         let known = heartbeat.knows;
         // An empty node sends reports once it has heard one. Until then it knows only substitutes.
         let is_empty = heartbeat.epoch == Epoch(0)
             && ring.epoch() > Epoch(0)
             && ring.level() >= Level::RELEASE_0_7;
         let report = heartbeat.lives.or_else(|| is_empty.then(LivesReport::default));
-        let Some(missed) = peers.own_lives.judge(*life, known, report, *flaw) else {
+        let Some(missed) = peers.own_lives.judge(*life, known, report) else {
             return true;
         };
         let has_begun = *begun;

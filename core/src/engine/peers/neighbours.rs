@@ -7,7 +7,6 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::Engine;
 use crate::engine::partitions::Partitions;
@@ -25,7 +24,7 @@ pub(in crate::engine) fn choose(context: &mut Context<'_>) {
     let here = ring.rows().filter(|(id, row)| row.has(config.node) && context.has_partition(*id));
     let mut neighbours: BTreeSet<NodeId> = here.flat_map(|(_, row)| row.nodes()).collect();
     let known: BTreeSet<NodeId> = context.peers.peers().iter().map(|peer| peer.node).collect();
-    if planted!(!large, config.bug, AllAreNeighbours => true) {
+    if !large {
         // Some nodes may not have joined yet.
         let stays = |node: &NodeId| !matches!(ring.member(*node), Some((_, State::Out)));
         neighbours.extend(ring.nodes().chain(known.iter().copied().filter(stays)));
@@ -56,8 +55,7 @@ pub(in crate::engine) fn keep_contacts(partitions: &Partitions, context: &mut Co
 pub(in crate::engine) fn spread_ring(context: &mut Context<'_>) {
     let members = context.ring.members();
     let config = context.config;
-    if !context.peers.large || config.engine != FIRST || planted!(RingOnlyToNeighbours, config.bug)
-    {
+    if !context.peers.large || config.engine != FIRST {
         return;
     }
     let own = members.partition_point(|(member, _)| member.node < config.node);

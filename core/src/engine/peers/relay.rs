@@ -5,7 +5,6 @@
 //! each other through it. The neighbour with the newest log can then win an election.
 
 use crate::bytes::Malformed;
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::peers::heartbeats::Heartbeats;
@@ -15,7 +14,7 @@ use crate::message::{self, Message, Relay};
 impl Heartbeats {
     /// Chooses relays if links have changed. Messages on the old way to a node may be lost.
     pub(super) fn find_relays(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        if !context.peers.links_changed() || planted!(NoRelay, context.config.bug) {
+        if !context.peers.links_changed() {
             return;
         }
         for node in context.peers.choose_relays() {

@@ -3,7 +3,6 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{Epoch, PartitionId};
 use crate::ring::{Change, Failure, Participant, Ring};
@@ -42,8 +41,7 @@ impl ClosingTally {
     /// The end of the attempt, if that is due.
     pub(super) fn outcome(&self, ring: &Ring, context: &Context<'_>) -> Option<Change> {
         let (since, begun_at) = self.attempt?;
-        let all_closed = self.closed.len() == ring.partitioning().partitions() as usize;
-        if all_closed || planted!(KindBeforeClosed, context.config.bug) {
+        if self.closed.len() == ring.partitioning().partitions() as usize {
             return Some(Change::EndClosing(since, Ok(())));
         }
         let late = context.now.mono.since(begun_at) >= LONGEST_CLOSING;

@@ -4,7 +4,6 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::ids::{EngineId, Epoch, NodeId};
 use crate::ring::{Level, Participant, Phase, Ring, Step};
@@ -23,14 +22,13 @@ pub(super) struct Coordinator {
 
 impl Coordinator {
     /// A participant is ready for the end of the phase that began at an epoch.
-    pub(super) fn take(&mut self, ring: &Ring, since: Epoch, participant: Participant, bug: Bug) {
+    pub(super) fn take(&mut self, ring: &Ring, since: Epoch, participant: Participant) {
         let exists = match participant {
             Participant::Source(id) => ring.has(id),
             Participant::Engine(node, _) => ring.member(node).is_some(),
         };
         if exists && ring.reshard().is_some_and(|reshard| reshard.since == since) {
-            if core::mem::replace(&mut self.since, since) != since && !planted!(OldReadyCounts, bug)
-            {
+            if core::mem::replace(&mut self.since, since) != since {
                 self.ready.clear();
             }
             self.ready.insert(participant);
@@ -47,7 +45,7 @@ impl Coordinator {
         let is_ready =
             |participant| self.since == reshard.since && self.ready.contains(&participant);
         let mut sources = ring.partitioning().each_partition().map(Participant::Source);
-        let copied = planted!(sources.all(is_ready), config.bug, FirstSourceSwitches => sources.any(is_ready));
+        let copied = sources.all(is_ready);
         match reshard.phase {
             Phase::Copying => {
                 let awaits = ring.nodes().any(|node| may_return(node, context));

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::bytes::Malformed;
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::context::Context;
 use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
@@ -216,18 +216,16 @@ impl RingFollower {
                     context.out.events.push(Event::ReplicaCreated { partition: id });
                 }
             }
-            Some(replica) if replica.base.is_left_out(context) || partition.condemned => {
-                partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
+            Some(replica) if replica.base.is_left_out(context) => {
                 if replica.base.raft().leads() {
                     replica.resign(context);
                 } else if let Some(mut idle) =
                     partition.replica.take_if(|it| it.clear_for_deletion(context))
                 {
-                    self.former.keep(&mut idle, context.config.bug);
+                    self.former.keep(&mut idle);
                     idle.delete(&mut partition.outbox, context);
                     context.wal.clear(id, &mut context.out.disk);
                     partition.deleted_at = Some(context.ring.epoch());
-                    partition.condemned = false;
                 }
             }
             Some(replica) if replica.base.raft().is_salvaged() => {
@@ -237,8 +235,6 @@ impl RingFollower {
                 let Some(config) = replica.base.raft().stable_config(row.epoch) else { return };
                 let report = if config.is_of(row.target) {
                     Change::Reached(id, row.epoch)
-                } else if planted!(VotersNotReported, context.config.bug) {
-                    return;
                 } else {
                     Change::Voters(id, row.epoch, config.voters.clone())
                 };
@@ -339,9 +335,7 @@ impl Engine {
             if let Some(replica) = &mut partition.replica {
                 replica.row_changed(context);
             }
-            if planted!(true, context.config.bug, FormerLeaderAsked => false) {
-                partition.outbox.forget_hint();
-            }
+            partition.outbox.forget_hint();
             strays.note_target(partition, context);
             follower.unsettled.insert(id);
             true
@@ -358,7 +352,7 @@ impl Engine {
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
                 self.partitions.shadows.inherit(replica.base.take_shadowed());
-                self.ring.former.keep(&mut replica, context.config.bug);
+                self.ring.former.keep(&mut replica);
                 served
                     .inspect(|it| self.partitions.stranded.keep_answers(&mut replica, it, context));
                 replica.delete(&mut partition.outbox, context);

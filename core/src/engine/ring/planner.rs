@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, stored_ring};
-use crate::config::{Bug, planted};
 use crate::context::{Context, Done, Origin, Request};
 use crate::engine::partitions::Partitions;
 use crate::engine::ring::closing::ClosingTally;
@@ -73,16 +72,12 @@ impl Planner {
     }
 
     /// Returns the ring in the replica here, if that has changed.
-    pub(in crate::engine) fn read(
-        &mut self,
-        partitions: &Partitions,
-        bug: Bug,
-    ) -> Option<Arc<Ring>> {
+    pub(in crate::engine) fn read(&mut self, partitions: &Partitions) -> Option<Arc<Ring>> {
         let replica = partitions.replica(PartitionId::RING)?;
         // A node that lost its disk applies old rings again. In them, old partitions are new.
         let replays =
             replica.base.raft().damaged() || replica.base.applied() < replica.base.raft().commit();
-        if planted!(replays, bug, OldRingsReplayed => false) || replica.base.is_corrupt() {
+        if replays || replica.base.is_corrupt() {
             return None;
         }
         if core::mem::replace(&mut self.applied, replica.base.applied()) == replica.base.applied() {
@@ -128,11 +123,10 @@ impl Planner {
         }
         let ring = stored.as_ref().or(founded.as_ref()).unwrap_or(context.ring);
         let mut changes = core::mem::take(&mut self.changes);
-        let bug = context.config.bug;
         self.closing.follow(ring, context.now.mono);
         changes.retain(|change| match *change {
             Change::Ready(since, participant) => {
-                self.coordinator.take(ring, since, participant, bug);
+                self.coordinator.take(ring, since, participant);
                 self.closing.take(ring, since, participant);
                 false
             }
@@ -143,7 +137,6 @@ impl Planner {
                 false
             }
             Change::Join(Member { node, .. }) if has_missed_removal(node, ring, context) => false,
-            Change::Plan { .. } if planted!(OldPlanApplied, bug) => true,
             _ => {
                 let counts = ring.is_changed_by(change);
                 context.counts.void_changes += u64::from(!counts);
@@ -167,7 +160,6 @@ impl Planner {
 
     /// Begins a plan, unless the last one had the same inputs.
     fn plan(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
-        let bug = context.config.bug;
         let silent = silent(&ring, context);
         let needs_rooms =
             !ring.is_settled() && context.peers.rooms.of(context.config.node).is_some();
@@ -179,7 +171,6 @@ impl Planner {
             }
         }
         let absent = silent_for(context.config.timing.patience, &silent, context);
-        let absent = planted!(absent, context.flaw, MoveAwaitsDeadReceiver => Vec::new());
         let inputs = Some((ring.epoch(), silent.clone(), absent.clone(), space.clone()));
         let wishes = core::mem::take(&mut self.wishes);
         if (self.planned != inputs || !wishes.is_empty()) && ring.pause().is_none() {
@@ -187,7 +178,7 @@ impl Planner {
             self.planning = true;
             let plan = move || {
                 let granted = || wishes.iter().find_map(|&(id, node)| ring.grant_leader(id, node));
-                Done::Plan(ring.plan_around(&absent, &space, &silent, bug).or_else(granted))
+                Done::Plan(ring.plan_around(&absent, &space, &silent).or_else(granted))
             };
             context.out.work.push(Work::new(plan));
         }
@@ -221,7 +212,6 @@ fn found(first: &Ring, level: Level, partitions: &Partitions) -> Ring {
 /// before it has any keys. A driver that announces no levels gets the first.
 fn founding_level(context: &Context<'_>) -> Option<Level> {
     context.ring.nodes().try_fold(Level::SPOKEN, |lowest, node| match context.level_of(node) {
-        _ if planted!(FoundedAboveAFounder, context.flaw) => Some(lowest),
         Some(level) => Some(lowest.min(level)),
         None if context.peers.level(context.config.node).is_none() => Some(Level::FIRST),
         None => (!context.peers.alive(node)).then_some(lowest),

@@ -4,7 +4,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 
 use crate::command::{Batch, Host, Next, UNAVAILABLE};
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::transactions::local::LocalDrafts;
@@ -28,9 +27,7 @@ struct Seat {
 
 impl Seat {
     fn of(id: PartitionId, context: &Context<'_>) -> Self {
-        let is_known = context.ring.has(id);
-        let is_known = planted!(is_known, context.flaw, LargeBatchAsksAllNodes => false);
-        let node = is_known.then(|| context.ring.row(id).nodes().next()).flatten();
+        let node = context.ring.has(id).then(|| context.ring.row(id).nodes().next()).flatten();
         Self { engine: id.engine(context.config.engines), node }
     }
 }
@@ -128,8 +125,7 @@ impl Attempt {
         self.locking_since.get_or_insert(context.now.mono);
         let sites = self.batch.sites().iter().filter(|(_, site)| site.is_awaited());
         self.begun = context.now.mono;
-        let has_level = context.ring.level() >= Level::RELEASE_0_4;
-        self.tells_gap = planted!(has_level, context.flaw, LockGapShiftsTtl => false);
+        self.tells_gap = context.ring.level() >= Level::RELEASE_0_4;
         self.way = context.config.way_of(sites.clone().map(|(_, it)| it.calls.len() as u64).sum());
         self.awaited = sites.map(|(id, _)| (*id, self.begun)).collect();
         self.resend(partitions, context);
@@ -156,9 +152,7 @@ impl Attempt {
         let timing = &context.config.timing;
         let is_late = |id| now >= self.begun.plus(self.way).plus(patience_with(id, context));
         let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
-        let waits_for =
-            |id| planted!(slow.contains_key(id), context.flaw, SlowParticipantFails => false);
-        let is_silent = |id, heard_at| now.since(heard_at) >= silence && !waits_for(id);
+        let is_silent = |id, heard_at| now.since(heard_at) >= silence && !slow.contains_key(id);
         let asked = self.awaited.iter().filter(|(id, _)| is_asked(**id, self.asked, context));
         let silent = asked.filter(|(id, at)| is_late(**id) || is_silent(*id, **at));
         self.failed.extend(silent.map(|(id, _)| *id));

@@ -54,7 +54,7 @@ impl LocalDrafts {
             let own = self.drafts.entry(partition).or_insert_with(|| {
                 let limits =
                     DraftLimits { most: batch.most(), own: source.quota(context), shared: 0 };
-                Some((Draft::new(source.store(), limits, context.config.bug), 0))
+                Some((Draft::new(source.store(), limits), 0))
             });
             let results =
                 own.as_mut().and_then(|it| run(it, site, (source, steps), &mut self.bytes));

@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use crate::command::{
     Batch, Execution, Host, Micros, Next, Piece, Publication, Step, UNAVAILABLE, steps_of_turn,
 };
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{BatchId, PartitionId, Term};
@@ -206,8 +206,6 @@ impl Coordinator {
                 self.begin(partitions, context);
             }
             self.drop_pieces(leader(partitions), context);
-        } else if planted!(AbortPresumedEarly, context.flaw) {
-            self.announce(partitions, context);
         }
         self.run(partitions, context).or(self.pace.wake(context.now.mono))
     }
@@ -216,7 +214,6 @@ impl Coordinator {
     fn announce(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let running = self.running.as_ref().map(|attempt| attempt.id);
-        let running = planted!(running, context.flaw, RunningBatchAborted => None);
         self.sent.retain(|_, (_, until)| now < *until);
         for (id, batch) in core::mem::take(&mut leader(partitions).submissions.locked) {
             assert!(batch <= self.last, "a later leader may have decided a later batch");
@@ -247,35 +244,30 @@ impl Coordinator {
         let mut missed = BTreeSet::new();
         let mut bytes = 0;
         let mut dependent = 0;
-        replica.submissions.offer(
-            &replica.base,
-            &replica.answers,
-            context.flaw,
-            |request, is_fresh| {
-                let seed = context.chance.bits();
-                let next = Execution::new(&request.args, request.proto, context.ring, seed);
-                let suspects: Vec<_> =
-                    next.partitions().filter(|id| self.suspects.contains(id)).collect();
-                bytes += request.args.encoded_len();
-                dependent += usize::from(next.is_dependent);
-                all.push(if is_fresh && suspects.is_empty() {
-                    next
-                } else {
-                    Execution::refused(UNAVAILABLE)
-                });
-                missed.extend(suspects);
-                let limits = &context.config.limits;
-                all.len() < BATCH_LEN.within(limits).min(self.pace.len())
-                    && bytes < BATCH_BYTES.within(limits)
-                    && dependent < BATCH_DEPENDENT.within(limits)
-            },
-        );
+        replica.submissions.offer(&replica.base, &replica.answers, |request, is_fresh| {
+            let seed = context.chance.bits();
+            let next = Execution::new(&request.args, request.proto, context.ring, seed);
+            let suspects: Vec<_> =
+                next.partitions().filter(|id| self.suspects.contains(id)).collect();
+            bytes += request.args.encoded_len();
+            dependent += usize::from(next.is_dependent);
+            all.push(if is_fresh && suspects.is_empty() {
+                next
+            } else {
+                Execution::refused(UNAVAILABLE)
+            });
+            missed.extend(suspects);
+            let limits = &context.config.limits;
+            all.len() < BATCH_LEN.within(limits).min(self.pace.len())
+                && bytes < BATCH_BYTES.within(limits)
+                && dependent < BATCH_DEPENDENT.within(limits)
+        });
         for id in missed {
             send(id, Order::Probe, partitions, context);
         }
         let limits = pace::limits(context);
         let is_whole = self.pace.locks_whole();
-        self.attempt(Batch::new(all, (context.ring, context.flaw), limits, is_whole));
+        self.attempt(Batch::new(all, context.ring, limits, is_whole));
     }
 
     fn attempt(&mut self, batch: Batch) {

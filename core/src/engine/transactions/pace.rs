@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::{Batch, BatchLimits, most_across, stored_ring};
-use crate::config::planted;
 use crate::context::read_queue::lacks_room;
 use crate::context::{Context, Origin};
 use crate::ids::PartitionId;
@@ -53,11 +52,8 @@ impl Pace {
     /// A batch is decided.
     pub(super) fn note(&mut self, batch: &Batch, replies: &[Vec<u8>], context: &Context<'_>) {
         self.scripts_roam = batch.has_roaming_script().unwrap_or(self.scripts_roam);
-        if !planted!(BatchIgnoresRoom, context.flaw) {
-            self.len = batch.next_len(self.len);
-            self.has_large_replies =
-                replies.iter().any(|it| it.len() > context.sessions.room.small());
-        }
+        self.len = batch.next_len(self.len);
+        self.has_large_replies = replies.iter().any(|it| it.len() > context.sessions.room.small());
     }
 
     /// Whether the next batch has to wait.
@@ -86,11 +82,10 @@ impl Pace {
 
 /// The bounds of a batch that begins now.
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
-    let is_ignored = planted!(BatchIgnoresRoom, context.flaw);
     let serial = most_across(context.config.limits.result_bytes, context.ring.level());
     let allowance = context.books.budget().allowance(context.config.engines);
     let room = context.sessions.room.portion().min(allowance);
-    BatchLimits { usual: if is_ignored { serial } else { serial.min(room) }, serial }
+    BatchLimits { usual: serial.min(room), serial }
 }
 
 /// When a large batch should look again, unless it has its turn at each node that will hold it.
@@ -102,8 +97,7 @@ pub(super) fn await_permit(
 ) -> Option<Instant> {
     let now = context.now.mono;
     let large = context.large_item();
-    let is_small = batch.most() <= large;
-    if planted!(is_small, context.flaw, LargeBatchTakesNoTurn => true) {
+    if batch.most() <= large {
         return None;
     }
     let steps = || {

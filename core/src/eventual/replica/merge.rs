@@ -4,7 +4,6 @@ use alloc::borrow::Cow;
 
 use super::EventualReplica;
 use crate::bytes::Malformed;
-use crate::config::planted;
 use crate::context::Context;
 use crate::crdt::{actor_of_batch, batch_stores};
 use crate::eventual::lag::receiving;
@@ -47,7 +46,6 @@ impl EventualReplica {
         // The log has the changes in the order in which the records got them.
         self.close_batch(context);
         let compared = self.rounds.compared().map(|offer| &offer.seen);
-        let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
         if self.crdt.receive_batch(
             batch,
             compared,

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use super::choice::is_majority;
 use super::{Choice, Content, Keys, Verdict, pieces};
 use crate::command::stored_ring;
-use crate::config::{EngineConfig, Flaw, planted};
+use crate::config::EngineConfig;
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::placement::KeyspaceSet;
@@ -105,13 +105,8 @@ impl History {
 
     /// The same if only some keyspaces matter, so that it need not avoid the flushes of others.
     pub fn of_keyspaces(until: WallTime, keyspaces: KeyspaceSet) -> Self {
-        let goal = Goal { until, keyspaces, flaw: Flaw::None };
+        let goal = Goal { until, keyspaces };
         Self { goal, sources: Vec::new(), logs: Vec::new() }
-    }
-
-    /// See [`crate::Engine::plant`].
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.goal.flaw = flaw;
     }
 
     /// Surveys the files of one engine of a node. `ring` tells which partitions are eventual.
@@ -236,8 +231,6 @@ impl History {
             let Timeline { begins, base, cut: last, avoids_flush, due, .. } = *timeline;
             let Log { source, ref stretch, .. } = self.logs[log];
             let is_certain = timeline.past.is_some_and(|past| past <= stretch.committed);
-            let is_certain =
-                planted!(is_certain, self.goal.flaw, UntilTrustsParts => last < stretch.committed);
             let cut =
                 Cut { partition, source, is_certain, avoids_flush, log, last, due, limit: None };
             (begins? <= self.goal.until && base <= cleared)
@@ -287,15 +280,11 @@ impl History {
         let flushes = all.filter_map(|(cut, _)| self.limit_before_flush(&cut));
         let flushes = flushes.chain(cuts.iter().filter_map(|cut| self.unfinished_flush(cut))).min();
         let limit = cuts.iter().filter_map(|cut| self.batches(cut).limit()).chain(flushes).min();
-        let limit = planted!(limit, self.goal.flaw, UntilSplitsTransactions => None);
         let Some(limit) = limit else { return Ok(cuts) };
         let earliest = Some(self.goal.until.shifted(UNCERTAIN_MS));
         for cut in &mut cuts {
             // The log of a replica that has just moved does not go back far.
-            let agrees = |it: &Cut| {
-                let agrees = self.batches(it).limit().is_none_or(|own| own >= limit);
-                planted!(agrees, self.goal.flaw, UntilUsesNewestLog => agrees && it.log == cut.log)
-            };
+            let agrees = |it: &Cut| self.batches(it).limit().is_none_or(|own| own >= limit);
             let moved =
                 self.cuts(cut.partition).filter(|(it, _)| agrees(it)).find_map(|(it, reaches)| {
                     let last = self.batches(&it).cut_before(limit, it.last)?;

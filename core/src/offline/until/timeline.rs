@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use super::batches::Batches;
 use super::operations::Operations;
 use crate::command::{self, Effect, Piece, Step};
-use crate::config::{Flaw, planted};
 use crate::ids::{BatchId, Index};
 use crate::placement::KeyspaceSet;
 use crate::store::Store;
@@ -23,15 +22,13 @@ pub(super) struct Goal {
     pub(super) until: WallTime,
     /// Flushes of other keyspaces are writes like any other.
     pub(super) keyspaces: KeyspaceSet,
-    pub(super) flaw: Flaw,
 }
 
 impl Goal {
     /// Whether a piece flushes wanted keys in the last second, or later.
     fn avoids(self, piece: Piece<'_>) -> bool {
-        let avoids = piece.time().is_some_and(|at| self.until.ahead_of(at) < UNCERTAIN_MS)
-            && Effect::of_piece(piece).flushes_any(self.keyspaces);
-        planted!(avoids, self.flaw, UntilIncludesFlush => false)
+        piece.time().is_some_and(|at| self.until.ahead_of(at) < UNCERTAIN_MS)
+            && Effect::of_piece(piece).flushes_any(self.keyspaces)
     }
 }
 

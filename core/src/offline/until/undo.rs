@@ -16,7 +16,7 @@ use super::Fetch;
 use super::flushes::{Flush, Search};
 use super::stretch::{self, Cursor, Stretch};
 use super::timeline::UNCERTAIN_MS;
-use crate::config::{EngineConfig, Flaw, planted};
+use crate::config::EngineConfig;
 use crate::ids::{Index, PartitionId, Term};
 use crate::offline::{Content, Keys};
 use crate::outputs::FileId;
@@ -52,7 +52,6 @@ pub struct FlushHistory {
     logs: BTreeMap<PartitionId, Vec<Log>>,
     /// The engines' copies of the ring. After a resharding, only an old one has the old partitions.
     rings: Vec<Ring>,
-    flaw: Flaw,
 }
 
 #[derive(Debug)]
@@ -119,19 +118,7 @@ pub enum NoUndo {
 impl FlushHistory {
     /// A history without sources.
     pub fn new(which: WhichFlush, wanted: KeyspaceSet) -> Self {
-        Self {
-            which,
-            wanted,
-            sources: Vec::new(),
-            logs: BTreeMap::new(),
-            rings: Vec::new(),
-            flaw: Flaw::None,
-        }
-    }
-
-    /// Plants a bug, for simulations.
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.flaw = flaw;
+        Self { which, wanted, sources: Vec::new(), logs: BTreeMap::new(), rings: Vec::new() }
     }
 
     /// See [`super::History::add_source`].
@@ -170,8 +157,7 @@ impl FlushHistory {
         // Later partitions have the later flushes, whatever clocks have shown.
         let generation = |id| {
             let mut all = self.rings.iter().chain([newest]).map(Ring::partitioning);
-            let first = all.find(|it| it.has(id)).map(Partitioning::first);
-            planted!(first, self.flaw, UndoOrdersByTime => None)
+            all.find(|it| it.has(id)).map(Partitioning::first)
         };
         let meant = self.logs.keys().filter_map(|id| Some((*id, *self.burst(*id).first()?)));
         let meant = match self.which {
@@ -213,8 +199,7 @@ impl FlushHistory {
             cursors.push(Cursor { stretch, at, end, state: (replay, is_sound, rescue.first) });
         }
         stretch::walk(source, &mut cursors, fetch, |(replay, is_sound, first), entry| {
-            let is_again = planted!(UndoForgetsBurst, self.flaw) && entry.index > first.index;
-            if entry.index == first.index || is_again {
+            if entry.index == first.index {
                 replay.store_mut().begin_rescue();
             }
             *is_sound &= replay.add_entry((entry.term, entry.index), entry.bytes, config).is_ok();

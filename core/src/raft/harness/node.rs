@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::disk::{Disk, Write};
 use crate::bytes::Reader;
-use crate::config::{EngineConfig, Flaw};
+use crate::config::EngineConfig;
 use crate::entry::{self, Kind};
 use crate::event::Event;
 use crate::ids::{Index, Life, NodeId, Term};
@@ -31,7 +31,6 @@ pub struct Node {
     /// The round that the last read asked for; 0 if there was none.
     pub(super) round: u64,
     pub(super) config: EngineConfig,
-    pub(super) flaw: Flaw,
     chance: Chance,
     life: Life,
     /// The last snapshot sent: to which node, in which term, up to which entry.
@@ -55,18 +54,12 @@ impl Node {
             now,
             round: 0,
             config,
-            flaw: Flaw::None,
             chance: Chance::new(Seed::from_number(seed + u64::from(id.0)), 0),
             life: Life::new(0, 0),
             snapshot: None,
             sends: Buffers::default(),
             events: Vec::new(),
         }
-    }
-
-    /// Plants a bug.
-    pub fn plant(&mut self, flaw: Flaw) {
-        self.flaw = flaw;
     }
 
     /// Moves its clock forward. No timeout ends before the next [`Node::tick`].
@@ -136,7 +129,6 @@ impl Node {
             now: self.now,
             life: self.life,
             config: &self.config,
-            flaw: self.flaw,
             keeps_lineage: false,
             peers: &self.peers,
             chance: &mut self.chance,
@@ -261,7 +253,7 @@ fn on_durable(raft: &mut Raft, write: Write, context: &mut Context<'_, Disk>) {
         Write::Snapshot { index, term, config } => {
             let overruled = raft.overruled();
             raft.installing = false;
-            if overruled || raft.snapshot_is_news(index, term, context.config.bug) {
+            if overruled || raft.snapshot_is_news(index, term) {
                 let last = message::EntryId { term, index };
                 raft.installed(last, <_>::default(), config, context);
             }
@@ -277,9 +269,7 @@ fn on_snapshot(
 ) {
     if !raft.follows(from, snapshot.term, context) {
         raft.tell_term(from, context);
-    } else if !raft.installing
-        && raft.snapshot_is_news(snapshot.index, snapshot.index_term, context.config.bug)
-    {
+    } else if !raft.installing && raft.snapshot_is_news(snapshot.index, snapshot.index_term) {
         raft.installing = true;
         let config = Config::take(&mut Reader::new(snapshot.bytes)).expect("a node has sent it");
         context.journal.snapshot(snapshot.index, snapshot.index_term, config);

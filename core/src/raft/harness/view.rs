@@ -72,7 +72,7 @@ impl Node {
 
     /// Whether the lease lets it answer reads.
     pub fn has_lease(&self) -> bool {
-        self.raft.lease_holds(self.now, &self.config, self.flaw)
+        self.raft.lease_holds(self.now, &self.config)
     }
 
     /// Whether a majority has confirmed its last read.

@@ -3,8 +3,6 @@
 
 extern crate std;
 
-#[cfg(feature = "planted")]
-mod planted;
 mod play;
 mod safety;
 
@@ -14,7 +12,6 @@ use alloc::{format, vec};
 use std::path::{Path, PathBuf};
 use std::{env, fs, panic};
 
-use crate::config::Bug;
 use play::play;
 
 fn directory() -> &'static Path {
@@ -40,7 +37,7 @@ fn stories() -> Vec<String> {
 fn check(name: &str) {
     let story = read(name);
     assert!(story.starts_with("# "), "the first line says what the story shows");
-    match play(&story, Bug::None) {
+    match play(&story) {
         Ok(trace) => insta::assert_snapshot!(name, trace),
         Err(failure) => panic!("{failure}"),
     }
@@ -66,9 +63,9 @@ fn stories_go_as_told() {
 #[test]
 fn a_story_can_fail() {
     let begins = "cluster nodes=3 leader=1\n";
-    assert!(play(&format!("{begins}expect 1 leader term=1"), Bug::None).is_ok());
+    assert!(play(&format!("{begins}expect 1 leader term=1")).is_ok());
     for wrong in ["expect 1 follower", "expect 1 not leader", "sing 1", "deliver 1", "expect 4 up"]
     {
-        assert!(play(&format!("{begins}{wrong}"), Bug::None).is_err(), "{wrong}");
+        assert!(play(&format!("{begins}{wrong}")).is_err(), "{wrong}");
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::safety::Safety;
-use crate::config::{Bug, EngineConfig, Fsync};
+use crate::config::{EngineConfig, Fsync};
 use crate::ids::{ClusterId, Epoch, Index, NodeId};
 use crate::raft::Raft;
 use crate::raft::harness::{Node, Sent, show};
@@ -20,8 +20,8 @@ type Played = Result<(), String>;
 const MOST_TURNS: usize = 10_000;
 
 /// Plays a story; returns what happened, or with it the reason why the story fails.
-pub(super) fn play(story: &str, bug: Bug) -> Result<String, String> {
-    let mut cluster = Cluster { bug, ..Cluster::default() };
+pub(super) fn play(story: &str) -> Result<String, String> {
+    let mut cluster = Cluster::default();
     for (at, text) in story.lines().enumerate() {
         let text = text.split('#').next().unwrap_or_default().trim();
         let words: Vec<&str> = text.split_whitespace().collect();
@@ -41,7 +41,6 @@ pub(super) fn play(story: &str, bug: Bug) -> Result<String, String> {
 /// All nodes and the links between them.
 #[derive(Default)]
 struct Cluster {
-    bug: Bug,
     nodes: Vec<Node>,
     /// Messages on their way.
     links: BTreeMap<Link, Vec<Vec<u8>>>,
@@ -167,7 +166,6 @@ impl Cluster {
         let voters: Vec<NodeId> = (1..=count).map(NodeId).collect();
         for (at, node) in voters.iter().enumerate() {
             let mut config = EngineConfig::new(ClusterId(1), *node);
-            config.bug = self.bug;
             config.fsync = fsync;
             config.limits.append_bytes = append_bytes;
             config.timing.lease = *leases.get(at).unwrap_or(&leases[0]);

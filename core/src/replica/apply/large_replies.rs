@@ -11,7 +11,6 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::command::{self, Applying, Found, LongCommand, Originals, Queued};
-use crate::config::planted;
 use crate::context::read_queue::{push_twin, room_for};
 use crate::context::{Context, Origin};
 use crate::effort;
@@ -66,9 +65,7 @@ impl Twin {
         outbox: &mut Outbox,
         context: &Context<'_>,
     ) {
-        let may_wait = context.sessions.room.is_limited();
-        let may_wait = planted!(may_wait, context.flaw, WriteReplyNeverWaits => false);
-        if !may_wait {
+        if !context.sessions.room.is_limited() {
             return;
         }
         let NextOperation { bytes: op, applying, .. } = operation;
@@ -118,7 +115,6 @@ pub(super) fn originals_for(
 ) -> Option<Box<Originals>> {
     let room = &context.sessions.room;
     let may_wait = room.is_limited();
-    let may_wait = planted!(may_wait, context.flaw, WriteReplyNeverWaits => false);
     (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
         .then(|| Originals::new(op, store).into())
 }

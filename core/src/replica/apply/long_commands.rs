@@ -16,7 +16,6 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, Detour, LongCall, LongCommand, LongPiece, LongResult, Reading};
-use crate::config::planted;
 use crate::context::{Context, Done, Origin, Request, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::{PartitionId, Term};
@@ -97,8 +96,7 @@ impl LongCommands {
             Done::Call { partition, number, call: Some(call) }
         });
         let is_large = bytes > context.large_item();
-        let takes_turn = planted!(is_large, context.flaw, LargeCallsGoTogether => false);
-        let Some(script) = script.filter(|_| takes_turn) else {
+        let Some(script) = script.filter(|_| is_large) else {
             return context.out.work.push(work);
         };
         let call = LargeCall { partition, script, work };
@@ -184,7 +182,6 @@ impl Replica {
             return Found::Script;
         }
         let is_busy = context.read_queue.slow_query.is_running();
-        let is_busy = planted!(is_busy, context.flaw, SlowQueriesPileUp => false);
         if is_busy && command::is_slow_step(spec, &request.args) {
             return Found::Answer(command::SEARCH_LATER.to_vec(), <_>::default());
         }

@@ -14,12 +14,11 @@ pub(super) mod scripts;
 mod urgency;
 
 use alloc::vec::Vec;
-use core::cell::Cell;
 use core::ops::Range;
 
 use crate::bytes::{BufferPool, Reader};
 use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::ids::{Index, Term};
@@ -37,7 +36,7 @@ use crate::replica::{Replica, Waiter, verify_batch};
 use crate::resp::{ArgsBuffer, Bounded, Proto};
 use crate::session::LOST;
 use crate::store::{Prefetch, Store, TOGETHER, Version};
-use crate::time::{Stamp, WallTime};
+use crate::time::Stamp;
 
 /// A place in an entry: the number of an operation, and where it begins.
 #[derive(Clone, Copy, Debug, Default)]
@@ -151,10 +150,8 @@ impl Waiter {
     /// Whether this entry has its command. Another leader may have put another entry at the same
     /// index, so only index and term together name an entry (Raft, section 5.3).
     #[inline(always)]
-    fn waits_for(&self, entry: Committed, bug: Bug) -> bool {
-        let is_same_term = self.term == entry.term;
-        let is_same_term = planted!(is_same_term, bug, WaiterByIndex => true);
-        self.index == entry.index && is_same_term
+    fn waits_for(&self, entry: Committed) -> bool {
+        self.index == entry.index && self.term == entry.term
     }
 }
 
@@ -187,10 +184,7 @@ impl Replica {
                 if kind == Kind::Rest || is_short_batch {
                     self.applying.parts.extend_from_slice(body);
                 }
-                assert!(
-                    stamp >= self.base.applied_stamp || planted!(StampGoesBack, context.config.bug),
-                    "stamps never go back along a log"
-                );
+                assert!(stamp >= self.base.applied_stamp, "stamps never go back along a log");
                 self.base.applied_stamp = stamp;
                 self.drop_waiters(index, term, context);
             }
@@ -275,11 +269,9 @@ impl Replica {
     ) {
         let Committed { index, term, stamp } = committed;
         let mut parts = core::mem::take(&mut self.applying.parts);
-        let bug = context.config.bug;
         let steps = context.config.limits.write_steps;
         // The stamp is the only time that all replicas agree on, so keys expire by it.
         let now = stamp.wall();
-        let now = planted!(now, bug, ExpireByOwnClock => context.now.wall);
         let leads = u64::from(self.base.raft.leads());
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.base.store.snapshot_in_progress() { 2 } else { 1 };
@@ -291,7 +283,7 @@ impl Replica {
             let position = Position { index, place: place.number };
             self.backlog.reach(position, context);
             prefetch(place.number, &body[place.start..], &self.base.store);
-            if !self.look_up_beside(&mut answer, position, &body[place.start..], now, context) {
+            if !self.look_up_beside(&mut answer, position, context) {
                 self.applying.place = Some(place);
                 break;
             }
@@ -299,12 +291,12 @@ impl Replica {
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
             let next = Place { number: place.number + 1, start: body.len() - reader.len() };
-            let known = self.waiters.pop_front_if(|waiter| waiter.waits_for(committed, bug));
+            let known = self.waiters.pop_front_if(|waiter| waiter.waits_for(committed));
             let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
             // A node may send a write again, so the log may hold it twice.
             if let Some(forwarded) = forwarded
                 && let verdict = self.answers.judge(forwarded.node, forwarded.sequence)
-                && !should_apply(verdict, bytes, bug)
+                && verdict != Verdict::Fresh
             {
                 self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
                 place = next;
@@ -314,7 +306,7 @@ impl Replica {
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
             let version = version_of(index, place.number);
             let before = context.visited.get();
-            let applying = command::Applying { now, version, steps, visited: context.visited, bug };
+            let applying = command::Applying { now, version, steps, visited: context.visited };
             let receivers = Receivers { waiter: &waiter, forwarded: &forwarded };
             let operation = NextOperation { bytes, applying, proposed: known.is_some() };
             match self.apply_operation(operation, &mut reply, receivers, outbox, context) {
@@ -330,9 +322,7 @@ impl Replica {
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later | Applied::Script => {
                     known.inspect(|waiter| self.waiters.push_front(*waiter));
-                    let resume_at = place;
-                    let resume_at = planted!(resume_at, bug, PutOffWriteSkipped => next);
-                    self.applying.place = Some(resume_at);
+                    self.applying.place = Some(place);
                     break;
                 }
                 Applied::Long => {
@@ -437,8 +427,7 @@ impl Replica {
     ) -> Applied {
         let NextOperation { bytes: op, applying, .. } = operation;
         // Some operations cannot tell their work beforehand, and none the size of its reply.
-        let is_spent = applying.visited.get() > applying.steps;
-        if planted!(is_spent, context.flaw, EntryOutlastsTurn => false) {
+        if applying.visited.get() > applying.steps {
             return Applied::Later;
         }
         let Applying { arguments, twin, .. } = &mut self.applying;
@@ -463,8 +452,6 @@ impl Replica {
         &mut self,
         answer: &mut Vec<u8>,
         position: Position,
-        rest: &[u8],
-        now: WallTime,
         context: &mut Context<'_>,
     ) -> bool {
         if !self.reads.is_empty() {
@@ -472,11 +459,7 @@ impl Replica {
             self.look_up(position, context);
             core::mem::swap(context.scratch, answer);
         }
-        let goes_on = !self.long_commands.holds_store() && !self.base.store.has_index_backlog();
-        if goes_on && planted!(TransactionSeenHalfDone, context.config.bug) {
-            self.show_half(position, rest, now, context);
-        }
-        goes_on
+        !self.long_commands.holds_store() && !self.base.store.has_index_backlog()
     }
 
     /// Answers a write that was applied. Other nodes may send it again, so its answer is kept.
@@ -537,38 +520,10 @@ impl Replica {
         }
     }
 
-    /// For a planted bug: lets reads see the keys while the transaction at `position` is half done.
-    fn show_half(
-        &mut self,
-        position: Position,
-        operations: &[u8],
-        now: WallTime,
-        context: &mut Context<'_>,
-    ) {
-        let Position { index, place } = position;
-        let store = &mut self.base.store;
-        let arguments = &mut self.applying.arguments;
-        let next = entry::take_operation(&mut Reader::new(operations)).expect(READABLE);
-        if let Some(half) = next.and_then(|operation| command::half_of(operation.bytes)) {
-            let version = version_of(index, place);
-            let bug = context.config.bug;
-            let visited = &Cell::new(0);
-            let applying = command::Applying { now, version, steps: usize::MAX, visited, bug };
-            let state = (store, arguments);
-            let reply = &mut Bounded::nowhere();
-            let done = command::apply_within(&half, applying, state, reply, &mut |_, _| ());
-            assert!(done.is_ok(), "{READABLE}");
-            self.look_up(Position::after(index), context);
-        }
-    }
-
     /// The entry of `term` at `index` is committed. Waiters for earlier indexes or terms learn that
     /// their entries were overwritten, since terms never fall along a log. The remaining waiters
     /// are in the order of the log.
     pub(super) fn drop_waiters(&mut self, index: Index, term: Term, context: &mut Context<'_>) {
-        if planted!(WaiterByIndex, context.config.bug) {
-            return;
-        }
         let dead = |waiter: &mut Waiter| waiter.index < index || waiter.term < term;
         while let Some(waiter) = self.waiters.pop_front_if(dead) {
             step_down::overwritten(self, waiter.origin, context);
@@ -605,17 +560,6 @@ fn reply_for<'a>(
         None if matches!(waiter.origin, Origin::None) => Bounded::nowhere(),
         None => Bounded::new(answer, waiter.proto, config.limits.result_bytes),
     }
-}
-
-/// Whether to apply a forwarded operation: only the first time that the log has it.
-#[inline]
-fn should_apply(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
-    let is_fresh = verdict == Verdict::Fresh;
-    let forgets_transaction =
-        planted!(TransactionRepeated, bug) && command::is_transaction(operation);
-    let forgets = planted!(RetryNotDeduplicated, bug) || forgets_transaction;
-    let is_forgotten = forgets && verdict == Verdict::Repeated;
-    is_fresh || is_forgotten
 }
 
 /// At every few operations of a batch, begins to load the keys of the next ones.

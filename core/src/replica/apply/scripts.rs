@@ -17,7 +17,7 @@ use crate::budget::permits::Purpose;
 use crate::command::{
     self, Applied, Effects, ITEMS_OF_CALLS, LongCall, Micros, ScriptRead, ScriptWrite,
 };
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::context::{Context, Origin, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -136,7 +136,6 @@ impl Replica {
         let state = (&mut self.base.store, &mut *context.interpreter);
         let buffer = &mut self.applying.arguments;
         let steps = context.config.limits.steps;
-        let steps = planted!(steps, context.flaw, LongCallStays => usize::MAX);
         let when = (applying, self.base.applied_stamp);
         let effects = self.scripts.write.resume(op, when, steps, state, buffer, reply);
         context.interpreter.calls.is_muted = false;
@@ -172,10 +171,8 @@ impl Replica {
             applying.visited.update(|visited| visited.saturating_add(applying.steps));
         }
         let index = index_of(applying.version);
-        if !planted!(ScriptWakesNobody, context.config.bug) {
-            for name in &changed {
-                self.blocked.note_applied(index, name);
-            }
+        for name in &changed {
+            self.blocked.note_applied(index, name);
         }
         if proposed && !published.is_empty() {
             context.published.append(&mut published);

@@ -29,7 +29,6 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{self, Awaited, Spec, awaited_keys, awaited_kind};
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question, Rank};
@@ -368,10 +367,7 @@ impl Blocked {
         };
         let Some(series) = self.series_of(from, engine, life, series) else { return };
         // A question that comes twice must not make up for a lost one.
-        let is_repeated = place <= series.last;
-        let is_repeated =
-            planted!(is_repeated, context.config.bug, RepeatedQuestionCounts => false);
-        if is_repeated {
+        if place <= series.last {
             return;
         }
         series.last = place;
@@ -393,18 +389,12 @@ impl Blocked {
         let is_across = !names.iter().chain(&target).all(is_own);
         names.retain(is_own);
         let entries = Awaited::of(spec, &args);
-        if planted!(OnlyFirstStreamAwaited, context.flaw) && entries.is_some() {
-            names.truncate(1);
-        }
         let since = Instant(context.now.mono.0.saturating_sub(waited.0));
         let earlier = rank.filter(|rank| honours(base, *rank, since));
         let kind = awaited_kind(spec);
         // The command refuses a key of another type when it begins. A question that is asked again
         // may be the first one that reaches a leader.
         let is_checked = entries.is_none() && earlier.is_none();
-        let bug = context.config.bug;
-        let is_checked =
-            planted!(is_checked, bug, LateQuestionUnchecked => is_checked && waited == Span(0));
         let is_refused = is_checked && has_other_kind(base, keyspace, &names, kind, context);
         // A locked key may have an element from a transaction that is acknowledged already.
         let may_have_element = || waited == Span(0) && has_locked_key(base, &names);

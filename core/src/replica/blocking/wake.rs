@@ -6,7 +6,6 @@ use core::hint::cold_path;
 
 use super::{Blocked, MOST_COVERED, PATIENCE, Waiter};
 use crate::command::{self, Awaited, Use, awaited_keys};
-use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{Key, Keyspace};
 use crate::replica::base::Base;
@@ -55,13 +54,10 @@ impl Blocked {
             let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
             self.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
         }
-        if planted!(RenameWakesNobody, context.config.bug) && spec.name == "rename" {
-            return;
-        }
         command::uses(spec, keyspace, args, |one| match one {
             Use::Adds(key, kind, count) if self.woken(base, key, kind, context).is_some() => {
                 for _ in 0..count {
-                    let Some(waiter) = self.next_waiter(key, kind, context) else { break };
+                    let Some(waiter) = self.first(key, kind) else { break };
                     self.offer(key, waiter, true, context.now.mono);
                     self.tell(base.id, waiter, context);
                 }
@@ -97,13 +93,6 @@ impl Blocked {
             }
             _ => true,
         })
-    }
-
-    /// The client that is offered the next element.
-    fn next_waiter(&self, key: Key<'_>, kind: Type, context: &Context<'_>) -> Option<Waiter> {
-        let newest = || self.waiting(key).last().map(|(waiter, _)| waiter);
-        let oldest = self.first(key, kind);
-        planted!(oldest, context.config.bug, NewestWaiterFirst => newest())
     }
 
     /// The client that a push surely wakes: the key has no other type, and cannot get one first.
@@ -184,7 +173,7 @@ impl Blocked {
             return;
         }
         for _ in told..items.len() {
-            let Some(waiter) = self.next_waiter(key, kind, context) else { return };
+            let Some(waiter) = self.first(key, kind) else { return };
             self.offer(key, waiter, claims, context.now.mono);
             self.tell(base.id, waiter, context);
         }

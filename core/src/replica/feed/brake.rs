@@ -5,7 +5,6 @@
 //! **Invariant: it waits only for work that ends without further entries, and for its disk only
 //! while the other replicas can commit.**
 
-use crate::config::Bug;
 use crate::context::Context;
 use crate::ids::NodeId;
 use crate::raft::Raft;
@@ -73,7 +72,7 @@ fn is_needed(raft: &Raft, context: &Context<'_>) -> bool {
     let stands = raft.commit_age(context.now.mono) >= context.config.timing.resend_every;
     let holds_back = |node| stands && Some(node) != raft.leader() && has_long_log(node, context);
     let helps = |node| node != context.config.node && context.peers.fit(node) && !holds_back(node);
-    !raft.config().quorum(Bug::None, helps)
+    !raft.config().quorum(helps)
 }
 
 /// Whether a node has reported a log beyond its limit.

@@ -14,7 +14,6 @@ use alloc::vec::Vec;
 use super::flow::Flow;
 use super::source::Source;
 use super::{Leader, term_at};
-use crate::config::planted;
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, Term};
@@ -270,19 +269,16 @@ impl Copy {
 
     /// Sends the chunk with this number. Returns its length.
     fn send(&self, number: u32, raft: &Raft, context: &mut Context<'_>) -> usize {
-        let begins_copy = number == 0 && !self.is_repair;
-        if planted!(begins_copy, context.flaw, TermStartsNotSent => false) {
+        if number == 0 && !self.is_repair {
             raft.send_term_starts(self.to.node, &mut context.raft());
         }
         // The follower checks the next append against this term (Raft, section 7).
-        let index_term = self.source.index_term;
-        let index_term = planted!(index_term, context.config.bug, SnapshotWrongTerm => self.term);
         let chunk = InstallSnapshot {
             partition: self.to.partition,
             term: self.term,
             run: self.run,
             index: self.source.index,
-            index_term,
+            index_term: self.source.index_term,
             number,
             done: self.source.is_done && number + 1 == self.source.count,
             force: self.is_repair,

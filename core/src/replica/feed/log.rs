@@ -77,8 +77,7 @@ impl LogFeed {
         }
         // Later entries are in memory, and consensus sends them itself.
         let last = raft.log.before();
-        let flaw = context.flaw;
-        let entries = context.wal.take_entries(block, partition, &mut self.cursor, last, flaw)?;
+        let entries = context.wal.take_entries(block, partition, &mut self.cursor, last)?;
         if !entries.is_empty() {
             let bytes: usize = entries.iter().map(|(_, entry)| entry.len()).sum();
             let last = self.cursor.next.previous();

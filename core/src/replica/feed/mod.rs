@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::budget::Holder;
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -183,9 +183,6 @@ impl Feeds {
         context: &Context<'_>,
     ) {
         let Some(leading) = raft.leading() else { return };
-        if planted!(NoFileKept, context.flaw) {
-            return;
-        }
         for follower in &leading.progress {
             let feed = self.of(follower.node).filter(|_| self.term == raft.term());
             let is_active =
@@ -209,11 +206,8 @@ impl Feeds {
     #[inline]
     pub(super) fn log_to_hold(&self, most: u64, store: &Store, context: &Context<'_>) -> u64 {
         let waits = |feed: &Feed| {
-            let has_copied = feed.has_copied;
-            let has_copied =
-                planted!(has_copied, context.config.bug, LogDroppedAfterSnapshot => false);
             let is_copying = feed.copy.is_some() && feed.flow.taken_bytes() > 0;
-            let needs_log = has_copied || is_copying;
+            let needs_log = feed.has_copied || is_copying;
             !feed.uses_files && needs_log && feed.is_present(context.peers)
         };
         if self.list.iter().any(waits) {
@@ -359,7 +353,6 @@ impl Feed {
         // fit into its share.
         if !self.is_present(context.peers) {
             let may_wait = copy.memory(store) as u64 <= part_of_share(leader.replicas, context);
-            let may_wait = planted!(may_wait, context.flaw, PauseRestartsCopy => false);
             if !may_wait {
                 return false;
             }

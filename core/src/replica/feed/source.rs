@@ -95,7 +95,7 @@ impl Source {
         let Some(snapshot) = self.stored(id, context.wal).filter(|_| is_wanted) else {
             return Ok(());
         };
-        let (read, offset) = block.chunks(&snapshot, self.count, context.flaw)?;
+        let (read, offset) = block.chunks(&snapshot, self.count)?;
         self.count += read.len() as u32;
         self.is_done = snapshot.ends_after(self.count);
         self.way = Way::File(Spot { offset, ..block.spot });

@@ -5,7 +5,6 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::config::{Bug, planted};
 use crate::context::Receiver;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::Forward;
@@ -17,8 +16,8 @@ pub(crate) struct FormerReceivers(BTreeMap<PartitionId, BTreeMap<NodeId, Receive
 
 impl FormerReceivers {
     /// Keeps those of a replica that is about to be deleted.
-    pub(crate) fn keep(&mut self, replica: &mut Replica, bug: Bug) {
-        if !replica.receivers.is_empty() && !planted!(AttemptsEndWithReplica, bug) {
+    pub(crate) fn keep(&mut self, replica: &mut Replica) {
+        if !replica.receivers.is_empty() {
             self.0.insert(replica.base.id, core::mem::take(&mut replica.receivers));
         }
     }

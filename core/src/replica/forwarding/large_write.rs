@@ -2,7 +2,6 @@
 //!
 //! They wait, and keep their patience for as long as that write advances.
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::replica::Replica;
 
@@ -13,7 +12,7 @@ pub(super) const AT_WORK: &[u8] = &[1];
 /// Whether a large write is under way, and its parts are being committed.
 #[inline]
 pub(super) fn advances(replica: &Replica, context: &Context<'_>) -> bool {
-    if planted!(!replica.has_large_batch(), context.flaw, LargeWriteEndsPatience => true) {
+    if !replica.has_large_batch() {
         return false;
     }
     let raft = &replica.base.raft;

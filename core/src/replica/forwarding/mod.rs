@@ -48,7 +48,6 @@ use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{self, Spec};
-use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Receiver, Request, Shortage, writes};
 use crate::entry::Forwarded;
@@ -86,22 +85,17 @@ pub(crate) fn dispatch(
     if !replica.recalled.is_empty() && replica.recalled.holds(request, context) {
         return;
     }
-    let reads_at_leader = !write && replica.base.raft.leads();
-    let serves = replica.base.serves();
-    let serves = planted!(serves, context.config.bug, ReadsAfterOrder => serves || reads_at_leader);
     // A command may skip the outbox only if no command there has to come before it.
     let may_skip = outbox.may_be_passed() && !context.shortages.has(Shortage::Log);
-    let is_next = serves
+    let is_next = replica.base.serves()
         && may_skip
         && !(write && pauses_writes(replica))
         && !replica.waits_for_disk(request.spec, request.keyspace, &request.args, context)
         && !context.is_early_watch(request.spec)
-        && replica.backlog.has_room(context.config.node, request.spec, context);
+        && replica.backlog.has_room(context.config.node, request.spec);
 
     // Only the outbox gives numbers, so such a write passes through it even at the leader.
-    let needs_number = write && moves_element(request.origin, request.spec);
-    let needs_number = planted!(needs_number, context.flaw, PopWithoutNumber => false);
-    if needs_number {
+    if write && moves_element(request.origin, request.spec) {
         cold_path();
         outbox.push_unordered(request, context);
         if is_next {
@@ -165,7 +159,7 @@ pub(crate) fn receive(
     let term = replica.base.raft.term();
     let leader = replica.base.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
-    match receiver.arrive((life, attempt), forward.place, context.config.bug) {
+    match receiver.arrive((life, attempt), forward.place) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),
         // A refusal ends the attempt, so that no later command of it overtakes this one.
         Arrival::Next if fate == Fate::Busy => {
@@ -289,7 +283,7 @@ fn is_busy(
     if is_full && !replica.awaits(from, spec) {
         return true;
     }
-    if !replica.backlog.has_room(from, spec, context) || is_swamped(from, context) {
+    if !replica.backlog.has_room(from, spec) || is_swamped(from, context) {
         return true;
     }
     let is_held_by_backup = replica.holds.is_active() && writes(spec);

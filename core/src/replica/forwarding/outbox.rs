@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::{self, Spec};
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::{Context, Probes, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
@@ -138,10 +138,7 @@ impl Outbox {
     /// Takes a command, to send at the end of the turn.
     pub(crate) fn push(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         context.counts.forwarded += 1;
-        let patience = context.config.timing.patience;
-        let bug = context.config.bug;
-        let patience = planted!(patience, bug, GivesUpEarly => Span(patience.0 / 10));
-        let deadline = context.now.mono.plus(patience);
+        let deadline = context.now.mono.plus(context.config.timing.patience);
         let before = self.queue.bytes();
         self.queue.push(request, deadline, context.pool);
         context.sessions.room.take(self.queue.bytes() - before);
@@ -214,7 +211,6 @@ impl Outbox {
 
         // That node has refused the earlier commands of this attempt, and ignores the rest.
         let is_refused = term == Term(0) && self.place > 0 && self.queue.flying() == 0;
-        let is_refused = planted!(is_refused, context.flaw, RefusedAttemptGoesOn => false);
         if is_refused {
             self.begin_attempt();
         }
@@ -324,7 +320,7 @@ impl Outbox {
         let Some((leader, term)) = self.target.filter(|_| self.queue.is_rewound()) else {
             return true;
         };
-        let EngineConfig { timing, bug, node, .. } = context.config;
+        let EngineConfig { timing, node, .. } = context.config;
         let is_recent = |since| context.now.mono.since(since) < timing.usual_silence();
         // After a cut, the commands may only now reach their receiver.
         let receiver = self.sent_to.and_then(|node| context.peers.peer(node));
@@ -337,7 +333,6 @@ impl Outbox {
         let has_time = self.queue.deadline().is_some_and(|at| next_try < at);
         let may_answer_here = lags && (is_recent(self.aimed_at) || has_rest && has_time);
         let may_come = may_answer || may_answer_here;
-        let may_come = planted!(may_come, *bug, OldLeaderNotAwaited => false);
         let resend = Resend {
             attempt: self.attempt,
             is_same: self.sent_to == Some(leader),
@@ -447,11 +442,7 @@ impl Outbox {
             replicas.clone().chain(self.hint()).for_each(|node| context.need(node));
         }
         let peers = &*context.peers;
-        let bug = context.config.bug;
-        let answers = |node: NodeId| {
-            let hears_this_node = peers.connected(node);
-            planted!(hears_this_node, bug, DeafNodeAsked => peers.alive(node))
-        };
+        let answers = |node: NodeId| peers.connected(node);
         if let Some(hint @ (leader, _)) = self.hint {
             if answers(leader) {
                 return Some(hint);
@@ -560,7 +551,7 @@ impl Outbox {
             self.pause_or_follow(answer, context);
         } else if self.queue.flying() == 0 {
             // The first command was lost or overtaken.
-            self.alone = planted!(true, context.config.bug, OvertakenAgain => false);
+            self.alone = true;
         }
     }
 
@@ -634,11 +625,9 @@ impl Outbox {
     }
 
     /// Sends the commands to a node again, because they may be lost.
-    pub(crate) fn peer_reset(&mut self, node: NodeId, bug: Bug) {
+    pub(crate) fn peer_reset(&mut self, node: NodeId) {
         // The node may have restarted, and then refuses commands that its last life has taken.
-        let may_have_forgotten = self.sent_to == Some(node);
-        let may_have_forgotten = planted!(may_have_forgotten, bug, RefusalOutlivesLife => false);
-        if may_have_forgotten {
+        if self.sent_to == Some(node) {
             self.queue.doubt_sent();
         }
         if self.target.is_some_and(|(target, _)| target == node) {
@@ -652,8 +641,8 @@ impl Outbox {
     }
 
     /// The same, and none of its answers will come.
-    pub(crate) fn peer_restarted(&mut self, node: NodeId, bug: Bug) {
-        self.peer_reset(node, bug);
+    pub(crate) fn peer_restarted(&mut self, node: NodeId) {
+        self.peer_reset(node);
         self.sent_to.take_if(|sent_to| *sent_to == node);
     }
 
@@ -717,6 +706,5 @@ impl Outbox {
 /// ask another replica instead, and get the same refusal again without a pause. So would a former
 /// leader that is named itself.
 fn is_reachable(leader: NodeId, context: &Context<'_>) -> bool {
-    let is_connected = context.peers.connected(leader);
-    planted!(is_connected, context.config.bug, UnreachableLeaderFollowed => true)
+    context.peers.connected(leader)
 }

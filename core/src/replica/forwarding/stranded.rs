@@ -9,7 +9,6 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
@@ -82,7 +81,7 @@ impl Stranded {
         let is_missed = ring.nodes().any(|node| !ring.had_paused(node));
         answers.shed(if is_missed { context.config.limits.forwarded_bytes } else { 0 });
         self.answers.retain(|id, _| before.has(*id));
-        if planted!(!replica.base.is_corrupt(), context.flaw, RepliesEndWithPartition => false) {
+        if !replica.base.is_corrupt() {
             self.answers.insert(replica.base.id, FormerAnswers { answers, is_complete });
         }
     }

@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, put_u32};
 use crate::command::{self, CommandId};
-use crate::config::planted;
 use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
@@ -18,14 +17,13 @@ use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::memory::expiry;
-use crate::replica::read::changes::version_of;
 use crate::replica::read::touched::Touched;
 use crate::replica::snapshot::backup::Holds;
 use crate::replica::transactions::participant::Participant;
 use crate::resp::Reply;
 use crate::ring::Level;
 use crate::room::Occupancy;
-use crate::store::{Candidate, Store};
+use crate::store::Store;
 use crate::time::Instant;
 
 const IDLETIME: CommandId = CommandId::named("object|idletime");
@@ -103,9 +101,8 @@ impl Eviction {
         let leads = base.raft.leads();
         let context = &*context;
         self.untold = (!leads && leader_wants_accesses(base, context)).then(Vec::new);
-        let may_evict = planted!(leads, context.config.bug, ReplicaEvictsAlone => true);
         // A new partition of a resharding has to mirror the old ones.
-        if !may_evict || !context.partitioning.has(base.id) {
+        if !leads || !context.partitioning.has(base.id) {
             self.victims.follow(core::iter::empty(), &base.store, context);
             self.round = Round::default();
             return None;
@@ -162,9 +159,6 @@ impl Eviction {
             (node, used) == (demand.node, demand.room.used.memory)
                 && now.since(at) < config.timing.resend_every
         });
-        if planted!(ReplicaEvictsAlone, config.bug) && !base.raft.leads() {
-            return self.evict_alone(base, demand, context);
-        }
         // An entry that another leader has replaced will never be applied.
         let last = self.last.min(base.raft.log.last());
         let may_propose = base.serves() && base.batch.has_place() && !holds.is_active();
@@ -210,18 +204,6 @@ impl Eviction {
     /// Since when it remembers every access, if it tracks them.
     pub(crate) fn knows_accesses_since(&self) -> Option<Instant> {
         Some(self.victims.accesses.as_ref()?.complete_since)
-    }
-
-    /// For a planted bug: removes a key without an entry.
-    fn evict_alone(&mut self, base: &mut Base, demand: Demand, context: &mut Context<'_>) -> bool {
-        let round = &mut Round::default();
-        let victims = self.victims.choose(&base.store, &demand.room, round, context);
-        let Some(Candidate { key, .. }) = victims.first() else { return false };
-        let keyspace = key.keyspace;
-        let name = key.name.to_vec();
-        let version = version_of(base.applied, u16::MAX.into()).max(base.store.changes().last());
-        base.store.evict(Key { keyspace, name: &name }, version);
-        true
     }
 
     /// Notes that a command uses its keys.
@@ -308,7 +290,6 @@ impl Eviction {
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
         let warms = command::counts_as_access(spec);
-        let warms = planted!(warms, context.flaw, ReadsLeaveKeysCold => false);
         if warms && !spec.is_plain {
             self.note_accesses(base, request, context);
         } else if warms && hits > 0 {

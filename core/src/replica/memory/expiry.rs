@@ -29,7 +29,6 @@
 //! lower the pace only once an entry reaches that limit.
 
 use crate::command;
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -167,6 +166,5 @@ pub(in crate::replica) fn next_expiry(
     // Until a resharding switches, only the old partitions remove keys. So subscribers hear of each
     // key once.
     let serves = context.partitioning.has(base.id);
-    let serves = serves || planted!(NewPartitionExpires, context.config.bug);
     serves.then_some(deadline)
 }

@@ -9,7 +9,6 @@
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::Piece;
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::Index;
 use crate::message::AppendEntries;
@@ -70,8 +69,7 @@ impl Replica {
         // A batch shows only with its first part, so the second one cannot have a permit yet.
         let large = context.large_item().max(append.entries.len());
         // It asks early, so that the permit is usually there before an append has to go.
-        let is_small = bytes <= large / 2;
-        if planted!(is_small, context.flaw, LargeWritesCatchUpTogether => true) {
+        if bytes <= large / 2 {
             return true;
         }
         let config = context.config;

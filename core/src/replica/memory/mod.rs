@@ -15,7 +15,6 @@ mod large_writes;
 pub(super) mod usage;
 
 use crate::command::{self, Built, Ceiling, DraftLimits, Quota, Spec};
-use crate::config::planted;
 use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::ids::Index;
@@ -154,7 +153,6 @@ impl Replica {
     /// The limits for the draft of a transaction across partitions.
     pub(crate) fn draft_limits(&self, context: &Context<'_>) -> DraftLimits {
         let free = free_memory(&self.base, context);
-        let free = planted!(free, context.flaw, DraftWithoutQuota => None);
         let [own, shared] = free.map_or([u64::MAX; 2], |free| {
             [self.memory.part_of(&self.base, &self.participant, free), free]
         });

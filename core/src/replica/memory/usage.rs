@@ -4,7 +4,6 @@
 //! *overhead*: it comes and goes with restarts, leaders and reshardings, so no key should pay for
 //! it while the process has room.
 
-use crate::config::planted;
 use crate::context::{Context, eviction_choice};
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -64,15 +63,11 @@ impl Replica {
         let indexed = data + self.base.store.index_memory() as u64;
         let counted = Usage { memory: indexed, pending: unapplied + gained, ..uncounted };
         let is_copy = context.ring.reshard().is_some_and(|reshard| reshard.to.has(self.base.id));
-        let is_copy = planted!(is_copy, context.flaw, EvictsForSecondCopy => false);
         let counts_in_full = self.catch_up.is_done || !serves;
-        let counts_in_full = planted!(counts_in_full, context.flaw, EvictsForStaleKeys => true);
         if is_copy {
             (uncounted, beside + indexed + gained)
         } else if counts_in_full {
             (counted, beside)
-        } else if planted!(EvictsForUnappliedEntries, context.flaw) {
-            (Usage { memory: indexed + unapplied, ..uncounted }, beside)
         } else if policy == Policy::NoEviction {
             // Its entries may delete keys, so writers wait instead of being refused.
             (Usage { evictable: EVICTION_PAUSED, ..counted }, beside)

@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use crate::command::{has_audience, has_script};
-use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::Term;
 use crate::ring::Level;
@@ -35,7 +34,6 @@ impl LoggedAudience {
         let is_due = !is_current
             && context.ring.level() >= Level::RELEASE_0_5
             && has_script(write.spec, &write.args);
-        let is_due = planted!(is_due, context.flaw, AudienceNotLogged => false);
         is_due.then(|| {
             *self = Self { term, changes: audience.changes() };
             audience.since(known)

@@ -19,7 +19,7 @@ use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
-use crate::config::{self, planted};
+use crate::config::{self};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
@@ -283,9 +283,7 @@ impl Channels {
         let term = base.raft.term();
         if self.term != term {
             let events = core::mem::take(&mut self.events);
-            let is_forgotten = planted!(HeldUpEntriesForgotten, context.flaw);
-            let held_up = if is_forgotten { Index(0) } else { self.held_up };
-            *self = Self { term, events, held_up, ..Self::default() };
+            *self = Self { term, events, held_up: self.held_up, ..Self::default() };
         }
         // Before the first entry of this term is committed, an earlier leader may still publish.
         let settled = base.raft.lease_age(now).is_some();
@@ -315,7 +313,7 @@ impl Channels {
     ) {
         let now = context.now.mono;
         let lease = context.config.reads == config::Reads::Lease
-            && base.raft.lease_holds(now, context.config, context.flaw);
+            && base.raft.lease_holds(now, context.config);
         for mut command in commands {
             if !is_awaited(&command, context) {
                 continue;
@@ -372,10 +370,9 @@ impl Channels {
             if !may_answer {
                 continue;
             }
-            let listed = planted!(false, context.config.bug, UnansweredHasNoSubscribers => true);
             let known = self.nodes.entry(peer.node).or_insert(Known {
                 life: peer.life,
-                listed,
+                listed: false,
                 number: 0,
                 asked_since: now,
                 wait_until: now.plus(PATIENCE),
@@ -412,7 +409,7 @@ impl Channels {
             ask_at: now,
         };
         self.nodes.insert(me, known);
-        let taken = self.take_sums(me, me, listeners.number(context.life, context.flaw), &sums);
+        let taken = self.take_sums(me, me, listeners.number(context.life), &sums);
         debug_assert!(taken.is_ok(), "they were just encoded");
     }
 
@@ -530,8 +527,7 @@ fn is_awaited(command: &WaitingRead, context: &Context<'_>) -> bool {
     let Origin::Peer { node, .. } = command.origin else { return true };
     let peers = &*context.peers;
     let is_live_message = || command.spec.scope == Scope::Publish && peers.alive(node);
-    let is_awaited = peers.connected(node) || is_live_message();
-    planted!(is_awaited, context.config.bug, DeafSubscriberWaits => peers.alive(node))
+    peers.connected(node) || is_live_message()
 }
 
 /// The memory of a name, unless only clients of this node have subscribed: those pay for it.
@@ -551,10 +547,8 @@ pub(in crate::replica) fn repeat_latest_change(
 ) {
     let mut buffer = ArgsBuffer::default();
     let args = buffer.decode(change).expect("it was encoded here");
-    let latest = context.sessions.channels.listeners(id).number(context.life, context.flaw);
-    let is_latest = args.at(1) == latest.to_le_bytes();
-    let is_latest = planted!(is_latest, context.config.bug, LeavingUnreported => false);
-    if is_latest {
+    let latest = context.sessions.channels.listeners(id).number(context.life);
+    if args.at(1) == latest.to_le_bytes() {
         let origin = Origin::None;
         let keyspace = Keyspace(0);
         let proto = Proto::Resp2;

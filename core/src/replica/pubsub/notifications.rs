@@ -17,7 +17,6 @@
 use alloc::format;
 
 use crate::command::ChannelKind;
-use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::entry;
 use crate::ids::Index;
@@ -54,7 +53,6 @@ impl Channels {
             }
             // An event may become two messages, so it takes two places.
             let place = 2 * event.place;
-            let place = planted!(place, context.flaw, EventsShareTheirPlace => 0);
             let place = EventPlace { term, version: event.version.0, place };
             self.events.push((place, event));
         }
@@ -62,7 +60,7 @@ impl Channels {
 
     /// Whether committed entries may have events that only this leader would publish.
     #[inline]
-    pub(in crate::replica) fn owes_events(&self, base: &Base, flaw: Flaw) -> bool {
+    pub(in crate::replica) fn owes_events(&self, base: &Base) -> bool {
         let has_subscribers = |kind| !self.subscribers.of(kind).is_empty();
         // A new leader asks for the subscribers only once it has something for them.
         let has_yet_to_ask =
@@ -70,8 +68,7 @@ impl Channels {
         let may_have_subscribers =
             || ChannelKind::ALL.into_iter().any(has_subscribers) || has_yet_to_ask();
         let may_get_events = || base.applied < base.raft.commit() && may_have_subscribers();
-        let owes = !self.events.is_empty() || may_get_events();
-        planted!(owes, flaw, LeaderMovesBeforeEvents => false)
+        !self.events.is_empty() || may_get_events()
     }
 
     /// This replica no longer leads, or must not because its keys are wrong. The next leader may
@@ -108,9 +105,6 @@ impl Channels {
 /// Lets all nodes notice that they have missed events. They hear of it in this turn, because they
 /// close all subscribers that they have by then.
 pub(super) fn lose_events(context: &mut Context<'_>) {
-    if planted!(HeldUpEventsLost, context.config.bug) {
-        return;
-    }
     context.need_all();
     for peer in context.peers.peers_mut() {
         peer.published += 1;

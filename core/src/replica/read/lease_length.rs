@@ -105,7 +105,7 @@ impl Lease {
             return false;
         }
         self.read_pace.note_read();
-        let holds = base.raft.lease_holds(context.now.mono, context.config, context.flaw);
+        let holds = base.raft.lease_holds(context.now.mono, context.config);
         if !holds {
             let round = reads.round_of_turn(base);
             self.read_pace.time_round(base.raft.term(), round, context.now.mono);
@@ -123,7 +123,7 @@ impl Lease {
         if !reads_are_dense {
             return;
         }
-        let length = context.config.timing.lease.min(raft.logged_lease(context.flaw));
+        let length = context.config.timing.lease.min(raft.logged_lease());
         let is_half_over = raft.lease_age(now).is_none_or(|age| age > Span(length.0 / 2));
         // Any entry renews the lease when it commits, so one that is on its way is enough.
         let is_idle = raft.commit() == raft.log.last() && base.batch.is_empty();

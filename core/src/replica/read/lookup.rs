@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Outcome, Reading, Scope, Spec};
-use crate::config::planted;
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Request, scan};
 use crate::replica::Replica;
@@ -25,14 +24,10 @@ impl Replica {
     ) -> Found {
         let Request { spec, proto, args, .. } = request;
         // The history of changes hides a script that is half done, but the keys do not.
-        if self.base.store.has_open_journal() {
-            let would_see_half = spec.scope != Scope::Changes;
-            if planted!(would_see_half, context.config.bug, ScriptSeenHalfDone => false) {
-                return Found::MustWait;
-            }
+        if self.base.store.has_open_journal() && spec.scope != Scope::Changes {
+            return Found::MustWait;
         }
         let is_locked = command::refuses_locked(spec, args, &self.base.store);
-        let is_locked = planted!(is_locked, context.flaw, LockedKeyRead => false);
         if is_locked && self.participant.is_patient(context) {
             return Found::MustWait;
         }
@@ -45,7 +40,6 @@ impl Replica {
             chance,
             found: &found,
             steps: context.config.limits.steps,
-            bug: context.config.bug,
         };
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
@@ -54,8 +48,6 @@ impl Replica {
         let error = refusal(request, &self.base.store).or(is_locked.then_some(command::LOCKED));
         // A repeated read names the next write of its client, and must not see that write.
         let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write));
-        let is_overtaken =
-            planted!(is_overtaken, context.flaw, RepeatedReadSeesLaterWrite => false);
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done
@@ -100,7 +92,6 @@ impl Replica {
         }
         // A read that has waited keeps its time. By a later clock, further keys could be overdue
         // at each look.
-        let arrived = planted!(arrived, context.config.bug, ReadByLateClock => None);
         arrived.map_or_else(|| self.base.clock(context), |arrived| arrived.max(applied_stamp))
     }
 

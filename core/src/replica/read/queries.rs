@@ -7,7 +7,7 @@ use core::mem::discriminant;
 
 use crate::bytes::put_bytes;
 use crate::command::kept_users;
-use crate::config::{Reads, planted};
+use crate::config::Reads;
 use crate::context::Context;
 use crate::entry::{self, Kind};
 use crate::ids::{Index, Keyspace, NodeId, Term};
@@ -176,13 +176,10 @@ impl Replica {
         }
         // Within an entry, the users would have a wrong place in the log.
         let is_within = self.is_within_entry();
-        let is_within = planted!(is_within, context.config.bug, UsersReadWithinEntry => false);
         if self.answers_as_follower(&question) && !self.base.is_corrupt() && !is_within {
             return list_users(&self.base, from, query, context);
         }
-        if let Question::Changes { after, .. } = question
-            && !planted!(OutdatedQuestionStays, context.flaw)
-        {
+        if let Question::Changes { after, .. } = question {
             self.queries.waiting.retain(|waiting| !waiting.is_behind(from, query, after));
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
@@ -235,7 +232,7 @@ impl Replica {
         context: &Context<'_>,
     ) {
         let has_lease = context.config.reads == Reads::Lease
-            && self.base.raft.lease_holds(context.now.mono, context.config, context.flaw);
+            && self.base.raft.lease_holds(context.now.mono, context.config);
         let round = if has_lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
         let index = self.base.raft.log.last();
         let until = context.now.mono.plus(hold);
@@ -274,10 +271,7 @@ fn serve_query(
     let applied = base.applied >= waiting.index;
     let finding = match question {
         Question::Replicas { ticket, wanted, .. } => {
-            let bug = context.config.bug;
-            let all_have = || base.raft.all_have(waiting.index);
-            let all_have = || planted!(all_have(), bug, AllIsMajority => true);
-            let all = wanted == Question::ALL_VOTERS && all_have();
+            let all = wanted == Question::ALL_VOTERS && base.raft.all_have(waiting.index);
             let reached = if all { wanted } else { replicas_with(base, waiting.index, context) };
             if reached < wanted && !over {
                 return false;
@@ -286,9 +280,7 @@ fn serve_query(
         }
         _ if !applied => return false,
         Question::Kept { term, index } => {
-            let kept = base.kept(term, index);
-            let doubts = planted!(KeptLocalWriteDoubted, context.flaw) && term < base.raft.term();
-            let kept = kept.filter(|_| !doubts).unwrap_or_default();
+            let kept = base.kept(term, index).unwrap_or_default();
             Finding::Kept { term, index, kept }
         }
         // Its place in the log would be wrong.
@@ -327,10 +319,7 @@ fn serve_query(
 fn replicas_with(base: &Base, index: Index, context: &Context<'_>) -> i64 {
     let Some(leading) = base.raft.leading() else { return 0 };
     let has = |&&(node, matched): &&_| {
-        let has = matched >= index;
-        let bug = context.config.bug;
-        let has = planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node));
-        base.raft.config().is_voter(node) && has && context.counts_for_wait(node)
+        base.raft.config().is_voter(node) && matched >= index && context.counts_for_wait(node)
     };
     leading.matched.iter().filter(has).fold(0, |count, _| count + 1)
 }

@@ -23,7 +23,6 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Scope, Spec};
-use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::Forwarded;
 use crate::ids::{Index, Keyspace};
@@ -292,11 +291,8 @@ impl Reads {
 
     /// Later reads need a round of their own. A round proves nothing for a read that arrives after
     /// its messages have left.
-    pub(in crate::replica) fn end_turn(&mut self, flaw: Flaw) {
-        let keeps_round = planted!(ReadJoinsEarlierRound, flaw) && self.needs_leader();
-        if !keeps_round {
-            self.turn_round = 0;
-        }
+    pub(in crate::replica) fn end_turn(&mut self) {
+        self.turn_round = 0;
     }
 
     /// Takes all reads out, because the replica ends.
@@ -367,13 +363,11 @@ impl Reads {
 
     /// Takes out the reads that only a leader can finish, and the later ones of their clients. The
     /// others have seen the store under a confirmed leadership, so their answers stay true.
-    fn take_unfinished(&mut self, corrupt: bool, context: &Context<'_>) -> Vec<WaitingRead> {
-        // No answer from wrong keys may leave.
-        let takes_all = corrupt;
-        let takes_all = planted!(takes_all, context.config.bug, LongReadDropped => true);
+    fn take_unfinished(&mut self, corrupt: bool) -> Vec<WaitingRead> {
         self.unfinished.clear();
         let mut unfinished = LatestReads::default();
-        let open = |read: &mut WaitingRead| takes_all || read.is_unfinished(&mut unfinished);
+        // No answer from wrong keys may leave.
+        let open = |read: &mut WaitingRead| corrupt || read.is_unfinished(&mut unfinished);
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
         self.found_bytes -= taken.iter().map(WaitingRead::found_bytes).sum::<usize>();
         taken
@@ -429,11 +423,10 @@ impl Replica {
             self.note_skew(context);
         }
 
-        let needed = self.needed_by(request.spec, &request.args, context);
+        let needed = self.needed_by(request.spec, &request.args);
         let has_needed_writes = needed <= Position::after(self.base.applied);
         let is_next =
             self.reads.is_empty() || !self.reads.unfinished.has_any(request.origin, request.spec);
-        let is_next = planted!(is_next, context.flaw, PassedReadRepeated => true);
         // Even without a lease, the read looks at the store now. Only its answer has to wait.
         match has_needed_writes.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
@@ -501,17 +494,7 @@ impl Replica {
     ///
     /// Writes that are not committed count too. The client of the read may have sent one of them,
     /// and an earlier leader may have acknowledged one that this leader has inherited.
-    pub(in crate::replica) fn needed_by(
-        &self,
-        spec: &Spec,
-        args: &Args<'_>,
-        context: &Context<'_>,
-    ) -> Position {
-        if planted!(DoubtfulTailIgnored, context.config.bug)
-            || planted!(ReadBeforeCommit, context.config.bug)
-        {
-            return Position::after(self.base.applied);
-        }
+    pub(in crate::replica) fn needed_by(&self, spec: &Spec, args: &Args<'_>) -> Position {
         let last = self.base.raft.log.last();
         let mut needed = self.touched.last_write_of_all();
         // A new leader has not recorded the keys in the entries that it inherited.
@@ -523,7 +506,7 @@ impl Replica {
         needed = if spec.is_plain {
             needed.max(self.touched.last_write(args.at(1)))
         } else {
-            self.needed_by_keys(needed, spec, args, context)
+            self.needed_by_keys(needed, spec, args)
         };
         if needed <= last || self.base.batch.is_empty() {
             return Position::after(needed.min(last));
@@ -535,24 +518,16 @@ impl Replica {
 
     /// The last entry that may change any of several keys, if it comes after `needed`.
     #[inline(never)]
-    fn needed_by_keys(
-        &self,
-        mut needed: Index,
-        spec: &Spec,
-        args: &Args<'_>,
-        context: &Context<'_>,
-    ) -> Index {
+    fn needed_by_keys(&self, mut needed: Index, spec: &Spec, args: &Args<'_>) -> Index {
         let last = self.base.last_write();
         // A read that does not name all its keys may depend on any write.
         let names_none = spec.keys.is_empty() && spec.scope != Scope::Exec;
-        let names_none = planted!(names_none, context.flaw, KeylessReadPassesWrite => false);
         if names_none || spec.runs_script() || !command::patterns(spec, args).is_empty() {
             needed = last;
         }
         command::reads_any(spec, args, |name| {
             needed = needed.max(name.map_or(last, |name| self.touched.last_write(name)));
-            let stops = false;
-            planted!(stops, context.config.bug, FirstKeyDecides => true)
+            false
         });
         needed
     }
@@ -607,7 +582,6 @@ impl Replica {
         // A read that has met an overdue key looks again before each later write, which may be its
         // client's. Only after the last one does it need an entry of its own.
         let is_last = self.base.applied == self.base.raft.log.last() && self.base.batch.is_empty();
-        let is_last = planted!(is_last, context.config.bug, OverdueReadSkipsWrites => true);
         for mut read in waiting {
             if read.round <= confirmed {
                 read.round = 0;
@@ -650,7 +624,7 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let mut waiting = self.reads.take_unfinished(self.base.is_corrupt(), context);
+        let mut waiting = self.reads.take_unfinished(self.base.is_corrupt());
         waiting.append(&mut self.channels.take_waiting());
         if !waiting.is_empty() {
             self.give_back(waiting, outbox, context);
@@ -666,7 +640,6 @@ impl Replica {
             Origin::Client(ticket) => context.sessions.writes_after(ticket),
             Origin::Engine(engine, ticket) => {
                 let has_later = context.sessions.handed_writes.has_later(engine, ticket);
-                let has_later = planted!(has_later, context.flaw, HandedReadSeemsOvertaken => true);
                 has_later && !read.spec.has(flag::PUBSUB)
             }
             Origin::None | Origin::Peer { .. } => false,

@@ -4,7 +4,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
@@ -81,7 +80,7 @@ enum Unlisted {
 }
 
 /// The encoded keys that have changed after a version.
-fn keys_since(after: Version, changes: &Changes, flaw: Flaw) -> Result<Vec<u8>, Unlisted> {
+fn keys_since(after: Version, changes: &Changes) -> Result<Vec<u8>, Unlisted> {
     let mut keys = Vec::new();
     for change in changes.since(after).ok_or(Unlisted::Unknown)? {
         // A keyspace that closes may get writes elsewhere.
@@ -91,9 +90,6 @@ fn keys_since(after: Version, changes: &Changes, flaw: Flaw) -> Result<Vec<u8>, 
         if change.key.keyspace.0 < KEYSPACES {
             if change.kind == ChangeKind::Cleared {
                 return Err(Unlisted::Flushed);
-            }
-            if planted!(NewTtlNotInvalidated, flaw) && change.kind == ChangeKind::Expiry {
-                continue;
             }
             ChangedKeys::put(&mut keys, change.version.0, change.key.name);
         }
@@ -123,7 +119,7 @@ pub(super) fn list_changes(
     // The history of the next leader may begin at a snapshot behind the last change.
     let last = version_of(base.applied, u16::MAX.into()).0;
     let term = base.raft.term();
-    let since = |after| keys_since(Version(after), base.store.changes(), context.flaw);
+    let since = |after| keys_since(Version(after), base.store.changes());
     let keys = after.map_or(Err(Unlisted::Unknown), since);
     let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
     base.store.mark_changes();

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use crate::budget::{Budget, Holder};
 use crate::bytes::Malformed;
 use crate::command::Interpreter;
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::entry::{self, Kind};
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId, Term};
@@ -62,18 +62,14 @@ struct Reading {
     log: Log,
     configs: Configs,
     stamp: Stamp,
-    /// Whether the voters of the settings replace those on disk. Only a planted bug does that.
-    by_settings: bool,
 }
 
 impl Reading {
     /// An empty log that continues a snapshot.
-    fn after(index: Index, term: Term, snapshot: &Snapshot, settings: &Config, bug: Bug) -> Self {
-        let by_settings = planted!(MajorityBySettings, bug);
-        let voters = if by_settings { settings } else { &snapshot.config };
+    fn after(index: Index, term: Term, snapshot: &Snapshot) -> Self {
         let log = Log::after_snapshot(EntryId { term, index }, snapshot.lineage.clone());
-        let configs = Configs::new(index, voters.clone());
-        Self { log, configs, stamp: snapshot.stamp, by_settings }
+        let configs = Configs::new(index, snapshot.config.clone());
+        Self { log, configs, stamp: snapshot.stamp }
     }
 
     /// Appends an entry, unless it cannot be read.
@@ -81,7 +77,7 @@ impl Reading {
         verify(bytes)?;
         self.stamp = self.stamp.max(entry::decode(bytes)?.stamp);
         let index = self.log.append(term, 0, bytes);
-        if let Some(config) = entry::config_of(bytes).filter(|_| !self.by_settings) {
+        if let Some(config) = entry::config_of(bytes) {
             self.configs.append(index, config);
         }
         Ok(())
@@ -135,9 +131,7 @@ impl Restore {
     pub(crate) fn new(id: PartitionId, config: &EngineConfig, ring: &Ring) -> Self {
         // An empty log goes by the last known voters. A new target could elect an empty leader.
         let row = ring.row(id);
-        let voters = row.voters();
-        let voters = planted!(voters, config.bug, PartitionBeginsTwice => row.target);
-        let settings = Config::of(voters);
+        let settings = Config::of(row.voters());
         let engines = usize::from(config.engines.max(1));
         let beside = (ring.partitioning_of(id).partitions() as usize).div_ceil(engines);
         // A follower keeps as much while it serves, for replicas that lag.
@@ -147,7 +141,7 @@ impl Restore {
         let state = Snapshot::empty(config, settings.clone());
         Self {
             id,
-            reading: Reading::after(Index(0), Term(0), &state, &settings, config.bug),
+            reading: Reading::after(Index(0), Term(0), &state),
             interpreter: Interpreter::default(),
             settings,
             state,
@@ -190,10 +184,7 @@ impl Restore {
     }
 
     /// Takes the next chunk of the snapshot. An unreadable one is empty.
-    pub(crate) fn add_chunk(&mut self, chunk: &[u8], is_last: bool, config: &EngineConfig) {
-        if planted!(LastChunkLeftOut, config.bug) && is_last && self.chunks > 0 {
-            return;
-        }
+    pub(crate) fn add_chunk(&mut self, chunk: &[u8]) {
         if chunk.is_empty() {
             self.loss.chunks += 1;
             self.state.store.lose_chunk();
@@ -212,7 +203,7 @@ impl Restore {
         }
         self.corrupt = !self.state.has_right_keys();
         self.snapshot = index;
-        self.reading = Reading::after(index, term, &self.state, &self.settings, config.bug);
+        self.reading = Reading::after(index, term, &self.state);
     }
 
     /// Takes the next entry. Applies the oldest committed ones if the log grows long.
@@ -272,8 +263,7 @@ impl Restore {
         let vote_floor = found.vote_floor;
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
-        let may_be_new = ring.row(id).is_new();
-        raft.may_be_new = planted!(may_be_new, config.bug, PartitionBeginsTwice => true);
+        raft.may_be_new = ring.row(id).is_new();
         let history = changes::History::new(self.changes_bytes, self.spare_bytes);
         let mut replica = Replica::with(id, raft, state, history, now);
         replica.base.log_clock.replace(replica.base.last_stamp(), now);
@@ -323,8 +313,8 @@ impl Replica {
     ) -> Self {
         let mut restore = Restore::new(id, config, ring);
         if let Some((index, term, chunks)) = &found.snapshot {
-            for (number, chunk) in (1..).zip(chunks) {
-                restore.add_chunk(chunk, number == chunks.len(), config);
+            for chunk in chunks {
+                restore.add_chunk(chunk);
             }
             restore.end_snapshot(*index, *term, config);
         }

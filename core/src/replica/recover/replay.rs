@@ -80,7 +80,7 @@ fn apply_batch(
         let now = stamp.wall();
         let version = version_of(index, place);
         let visited = &Cell::new(0);
-        let applying = Applying { now, version, steps: usize::MAX, visited, bug: config.bug };
+        let applying = Applying { now, version, steps: usize::MAX, visited };
         let applied =
             command::apply_within(bytes, applying, (store, &mut buffer), reply, &mut |_, _| ());
         let applied = applied.expect(READABLE);

@@ -12,7 +12,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, Size, planted};
+use crate::config::{EngineConfig, Size};
 use crate::context::Context;
 use crate::entry::Kind;
 use crate::event::Event;
@@ -177,13 +177,6 @@ impl Scrub {
         if base.is_corrupt() || !base.raft.leads() {
             return true;
         }
-        if planted!(RepairNeedsMajority, context.config.bug) {
-            let heard = |node| node == context.config.node || context.peers.alive(node);
-            let right = |node| heard(node) && !wrong.contains(&node);
-            if !base.raft.config().quorum(Bug::None, right) {
-                return true;
-            }
-        }
         for node in wrong {
             self.repair_follower(base, feeds, node, context);
         }
@@ -243,8 +236,6 @@ impl Scrub {
         if has_keys && base.raft.has_no_successor(context.peers) {
             // No replica within reach has better keys.
             context.out.events.push(Event::CorruptionKept { partition: base.id });
-            self.accept_keys(base);
-        } else if planted!(CorruptionForgotten, context.config.bug) && !base.raft.leads() {
             self.accept_keys(base);
         } else if base.raft.leads() {
             base.raft.transfer(&mut context.raft());
@@ -314,7 +305,7 @@ impl Scrub {
         let majority = |digest: u128| {
             let says_here = |node| node == me && own == digest;
             let says = |node| says_here(node) || others.contains(&(node, digest));
-            config.quorum(context.config.bug, says)
+            config.quorum(says)
         };
         // A majority outweighs even the leader.
         if others.iter().any(|(_, digest)| *digest != own && majority(*digest)) {
@@ -336,9 +327,7 @@ impl Scrub {
 
     fn tell_digest(&self, base: &Base, snapshot: &Snapshots, context: &mut Context<'_>) {
         // The leader would send another repair.
-        let repaired = snapshot.has_repair();
-        let repaired = planted!(repaired, context.config.bug, RepairedTwice => false);
-        if repaired {
+        if snapshot.has_repair() {
             return;
         }
         if let Some(leader) = base.raft.leader().filter(|leader| *leader != context.config.node) {

@@ -1,6 +1,5 @@
 //! A replica's part in an unclean election: it knows the ring and the files, which `raft` does not.
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::event::Event;
 use crate::outputs::FileId;
@@ -47,7 +46,6 @@ fn is_ring_sure(context: &Context<'_>) -> bool {
         member.role != NodeRole::Gateway && matches!(state, State::In | State::Draining)
     });
     let all_run = stores.all(|(it, _)| it.node == config.node || context.seems_fit(it.node));
-    let all_run = planted!(all_run, config.bug, UncleanByMajority => true);
     let is_newest = context.peers.peers().iter().all(|it| !it.alive || it.epoch <= ring.epoch());
     all_run && is_newest
 }

@@ -2,7 +2,7 @@
 
 use core::hint::cold_path;
 
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::context::read_queue::refuse_where;
 use crate::event::Event;
@@ -37,8 +37,7 @@ impl Base {
         if ring.row(self.id).is_moving() {
             return false;
         }
-        let is_held = ring.holds(config.node, self.id);
-        planted!(is_held, config.bug, LeftoverAsked => true)
+        ring.holds(config.node, self.id)
     }
 
     /// Whether the ring leaves this replica out, and is not older than its configuration.
@@ -47,16 +46,8 @@ impl Base {
     pub(crate) fn is_left_out(&self, context: &Context<'_>) -> bool {
         let ring = context.ring;
         let me = context.config.node;
-        let bug = context.config.bug;
         let named = ring.holds(me, self.id);
-        let named = planted!(named, bug, DeletedByTarget => {
-            ring.row(self.id).target.contains(&me)
-        });
-        let config = self.raft.config();
-        let named =
-            planted!(named, bug, DeletedByOwnLog => named && config.members().contains(&me));
-        let current = ring.epoch() > Epoch(0) && ring.epoch() >= config.epoch;
-        let current = planted!(current, bug, DeletedByOldRing => true);
+        let current = ring.epoch() > Epoch(0) && ring.epoch() >= self.raft.config().epoch;
         !named && current
     }
 }
@@ -70,8 +61,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> Self {
         context.wal.clear(id, &mut context.out.disk);
-        let damaged = planted!(true, context.config.bug, NewReplicaVotes => false);
-        let empty = RecoveredPartition { damaged, ..RecoveredPartition::default() };
+        let empty = RecoveredPartition { damaged: true, ..RecoveredPartition::default() };
         // It has no files to salvage, so it begins as any empty replica does.
         let config = &EngineConfig { accept_loss: false, ..context.config.clone() };
         let mut replica = Self::recover(id, config, context.ring, &empty, context.now);
@@ -98,10 +88,8 @@ impl Replica {
         let answered =
             self.reads.is_empty() && self.channels.len() == 0 && self.base.batch.is_empty();
         let applied = self.base.applied == self.base.raft.commit();
-        let bug = context.config.bug;
         // A backup may still read its keys.
         let is_read = self.base.store.has_shadows();
-        let is_read = planted!(is_read, bug, DeletedUnderBackup => false);
         !self.base.raft.leads()
             && answered
             && applied

@@ -4,7 +4,6 @@ use core::hint::cold_path;
 
 use crate::bytes::Reader;
 use crate::command::{self, Import};
-use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::entry;
 use crate::event::StepDown;
@@ -19,7 +18,7 @@ use crate::time::Stamp;
 
 impl Base {
     /// Looks for a seal among the entries that this leader has yet to apply.
-    pub(in crate::replica) fn find_last_seal(&mut self, bug: Bug) {
+    pub(in crate::replica) fn find_last_seal(&mut self) {
         let log = &self.raft.log;
         let has_seal = |index: &Index| {
             let bytes = log.entry(*index).filter(|(_, bytes)| entry::needs_sync(bytes));
@@ -30,11 +29,8 @@ impl Base {
                 first.ok().flatten().is_some_and(|first| command::is_seal(first.bytes))
             })
         };
-        let is_ignored = planted!(WritesAfterSeal, bug)
-            || planted!(LocalBehindSeal, bug)
-            || planted!(SealWithoutPause, bug);
         let last = (self.applied.0 + 1..=log.last().0).map(Index).rfind(has_seal);
-        self.last_seal = last.filter(|_| !is_ignored).unwrap_or_default();
+        self.last_seal = last.unwrap_or_default();
     }
 
     /// The epoch of the seal that the ring asks of this partition, if any.
@@ -49,9 +45,7 @@ impl Base {
     pub(in crate::replica) fn expect_import(&mut self, args: &Args<'_>, context: &Context<'_>) {
         if let Some(stamp) = Import::decode(args.at(2)).ok().and_then(|import| import.sealed_at) {
             self.batch.synced = true;
-            if !planted!(NewLogTimeBehind, context.config.bug) {
-                self.log_clock.catch_up(stamp, context.now.mono);
-            }
+            self.log_clock.catch_up(stamp, context.now.mono);
         }
     }
 }
@@ -76,14 +70,12 @@ impl Replica {
             return;
         }
         // A transaction across partitions that has locked keys here ends first.
-        let is_locked = self.participant.locks().is_some();
-        let is_locked = planted!(is_locked, context.flaw, SealIgnoresLocks => false);
-        if is_locked {
+        if self.participant.locks().is_some() {
             return;
         }
         self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
         self.seal_proposed = proposal;
-        self.base.find_last_seal(context.config.bug);
+        self.base.find_last_seal();
     }
 
     /// The log clock, once the seal of this epoch is applied and all events are published.
@@ -117,8 +109,7 @@ impl Replica {
 
 /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
 /// write of level `local` after its OK.
-pub(in crate::replica) fn is_surely_unsealed(base: &Base, touched: &Touched, bug: Bug) -> bool {
+pub(in crate::replica) fn is_surely_unsealed(base: &Base, touched: &Touched) -> bool {
     let inherited = base.raft.leading().map_or(base.applied, |leading| leading.inherited);
-    let has_applied_all = touched.last_write_of_all().max(inherited) <= base.applied;
-    has_applied_all || planted!(LocalBehindSeal, bug)
+    touched.last_write_of_all().max(inherited) <= base.applied
 }

@@ -1,7 +1,6 @@
 //! Advances the [snapshots](super) and the [feeds](crate::replica::feed) of a replica in each turn,
 //! and lends them the parts of the replica that they need.
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{Index, NodeId};
 use crate::replica::Replica;
@@ -41,15 +40,12 @@ impl Replica {
 /// One turn of the snapshot on its way in, of the feeds, and of the snapshot for the disk here.
 #[cold]
 fn advance(replica: &mut Replica, context: &mut Context<'_>) {
-    let bug = context.config.bug;
     // A snapshot stands for the log up to an index, so it needs whole entries and all keys.
     let is_within_entry = replica.is_within_entry();
-    let is_within_entry = planted!(is_within_entry, bug, SnapshotWithinEntry => false);
     let settled =
         (!is_within_entry && !replica.scrub.has_dropped_keys()).then(|| replica.settled());
     // After a loss, the next start needs the entries behind the damage until a snapshot has them.
     let least = replica.loss.map(|loss| loss.last);
-    let least = planted!(least, bug, SnapshotEndsLoss => None);
     let is_corrupt = replica.base.is_corrupt();
     let Replica { base, answers, snapshot, feeds, memory, .. } = replica;
     let Base { id, raft, store, .. } = base;

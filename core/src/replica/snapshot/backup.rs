@@ -2,9 +2,8 @@
 
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
-use crate::ids::{KEYSPACES, Keyspace};
+use crate::ids::KEYSPACES;
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::read::changes::version_of;
@@ -51,10 +50,7 @@ impl Replica {
     pub(crate) fn begin_shadow(&mut self, shadow: u64, context: &Context<'_>) -> (WallTime, i64) {
         assert!(!self.is_within_entry(), "a shadow has whole entries only");
         let is_first = self.base.id == context.ring.partitioning_of(self.base.id).first();
-        let mut end = if is_first { u8::MAX } else { KEYSPACES };
-        if planted!(BackupEndsAtEmptyKeyspace, context.flaw) {
-            end = (0..KEYSPACES).find(|it| self.base.store.len(Keyspace(*it)) == 0).unwrap_or(end);
-        }
+        let end = if is_first { u8::MAX } else { KEYSPACES };
         self.base.store.begin_shadow(shadow, version_of(self.base.applied, u16::MAX.into()), end);
         (self.base.clock(context), self.noting.skew(&self.base, context))
     }

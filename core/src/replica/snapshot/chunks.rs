@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{put_u64, put_u128};
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::ids::{Index, PartitionId};
 use crate::raft::Raft;
 use crate::replica::forwarding::Answers;
@@ -62,9 +62,7 @@ impl Chunks {
             out.extend_from_slice(&header);
             return false;
         }
-        let most = config.limits.chunk_bytes;
-        let most = planted!(most, config.bug, SnapshotUncut => usize::MAX / 2);
-        store.next_chunk(self.owner, out, most)
+        store.next_chunk(self.owner, out, config.limits.chunk_bytes)
     }
 
     /// Bytes of the old values that the store keeps for the later chunks.

@@ -7,7 +7,6 @@
 //! **Invariant: the snapshots that the room of a node does not count yet fit into its free disk.**
 //! Either all of them fit, or each engine has at most one such snapshot.
 
-use crate::config::planted;
 use crate::context::{Context, Shortage};
 use crate::ids::PartitionId;
 use crate::room::BESIDE_KEYS;
@@ -32,9 +31,6 @@ pub(crate) fn has_room_on_disk(id: PartitionId, data: u64, context: &Context<'_>
     }
     let engines = u64::from(context.config.engines);
     let free = room.free_disk();
-    if planted!(SnapshotsTakeLastByte, context.flaw) {
-        return data < free;
-    }
     let other_data = room.used.data.saturating_sub(data);
     // A single snapshot needs no margin, because it frees the log.
     let margin = (engines * LOG_MARGIN).min(room.disk / MARGIN_PART).min(other_data);

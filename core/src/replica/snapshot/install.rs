@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 use super::Snapshots;
 use crate::bytes::Malformed;
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -161,7 +161,7 @@ impl Replica {
             // The log stays, so the new keys must be those after one of its committed entries.
             raft.log.term(index) == Some(term) && index <= raft.commit()
         } else {
-            overruled || raft.snapshot_is_news(index, term, context.config.bug)
+            overruled || raft.snapshot_is_news(index, term)
         };
         if !is_of_use {
             return context.drop_apart(store);
@@ -175,7 +175,7 @@ impl Replica {
             self.base.raft.installed(EntryId { term, index }, lineage, config, &context.raft());
         }
         self.snapshot.newest = index;
-        self.replace_keys(store, index, force, context.config.bug);
+        self.replace_keys(store, index, force);
         self.answers = answers;
         self.base.applied = index;
         self.freshness = Freshness::default();
@@ -187,18 +187,15 @@ impl Replica {
     }
 
     /// Takes the keys after the entry at `index`.
-    fn replace_keys(&mut self, store: Store, index: Index, is_repair: bool, bug: Bug) {
+    fn replace_keys(&mut self, store: Store, index: Index, is_repair: bool) {
         // A backup goes on with the old keys, unless those are wrong.
         let is_read = self.base.store.has_shadows();
-        let is_read = planted!(is_read, bug, SnapshotEndsBackup => false);
         if is_read && !is_repair {
             self.snapshot.replaced = self.base.take_shadowed().map(Box::new);
         }
         self.base.store.replace(store);
         // A snapshot does not show the changes that have led to it, so the history begins anew.
-        let known_after = index;
-        let known_after = planted!(known_after, bug, ChangesJumped => Index(0));
-        self.history.begin(known_after, &mut self.base.store);
+        self.history.begin(index, &mut self.base.store);
     }
 }
 
@@ -208,7 +205,6 @@ impl Snapshots {
     pub(in crate::replica) fn review_taking(&mut self, raft: &Raft, context: &mut Context<'_>) {
         let Some(taking) = &mut self.taking else { return };
         let superfluous = raft.commit() >= taking.index && !taking.force && !raft.overruled();
-        let superfluous = planted!(superfluous, context.config.bug, SnapshotDropsNewer => false);
         let is_over = taking.term != raft.term() || superfluous;
         // A complete snapshot only waits for the disk, and needs its sender no longer.
         let is_given_up = if taking.complete {
@@ -271,16 +267,14 @@ impl Snapshots {
         // A repeated snapshot may be older than the last one made here, and the log between them is
         // gone.
         if force && context.wal.snapshot_index(partition).max(self.newest) > index {
-            if !planted!(OldKeysRefusedSilently, context.config.bug) {
-                reply(from, InstallSnapshotReply { refused: true, ..anew }, context);
-            }
+            reply(from, InstallSnapshotReply { refused: true, ..anew }, context);
             return false;
         }
         let is_news = if force {
             // A repair leaves the log, so that log has to continue the new keys.
             raft.log.term(index) == Some(index_term)
         } else {
-            raft.snapshot_is_news(index, index_term, context.config.bug)
+            raft.snapshot_is_news(index, index_term)
         };
         // A complete snapshot is on its way to the disk, and has to arrive there first.
         let awaits_disk = self.taking.as_ref().is_some_and(|taking| taking.complete);
@@ -409,15 +403,13 @@ impl Taking {
     /// Completes the file after the last chunk. Returns false if newer entries have arrived
     /// meanwhile, which the snapshot must not void.
     fn finish(&self, raft: &mut Raft, context: &mut Context<'_>) -> bool {
-        let bug = context.config.bug;
-        let is_late = !raft.snapshot_is_news(self.index, self.index_term, bug) && !self.force;
-        let is_late = planted!(is_late, bug, SnapshotVoidsNewer => false);
+        let is_late = !raft.snapshot_is_news(self.index, self.index_term) && !self.force;
         if is_late {
             return false;
         }
         // The snapshot ends the old log. The floor lets votes still protect the entries in it.
         if !self.force {
-            context.wal.raise_vote_floor(self.partition, raft.next_vote_floor(bug));
+            context.wal.raise_vote_floor(self.partition, raft.next_vote_floor());
         }
         raft.installing = !self.force;
         context.wal.end_snapshot(self.partition, !self.force, &mut context.out.disk);

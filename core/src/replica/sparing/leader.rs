@@ -2,7 +2,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
@@ -66,7 +65,6 @@ impl Sparing {
             self.spare_followers(base, feeds, queries, context);
         let has_full_disk = is_full_here || self.is_active;
         let hands_over = is_full_here && !was_transferring;
-        let hands_over = planted!(hands_over, context.flaw, FullLeaderStays => false);
         if needs_all && has_full_disk {
             self.announce_need(base, context);
         } else if hands_over {
@@ -116,11 +114,9 @@ impl Sparing {
         let has_majority = |counts: &dyn Fn(&Progress) -> bool| {
             let helps =
                 |node| !context.is_out_of_disk(node) && raft.follower(node).is_none_or(counts);
-            raft.config().quorum(Bug::None, helps)
+            raft.config().quorum(helps)
         };
-        let can_commit = has_majority(&|it| is_sound(it) && !is_fed(it));
-        let can_commit = planted!(can_commit, context.flaw, NeededFollowerSpared => true);
-        if can_commit {
+        if has_majority(&|it| is_sound(it) && !is_fed(it)) {
             self.lacks_majority_since = None;
             return false;
         }
@@ -135,9 +131,7 @@ impl Sparing {
     fn announce_need(&mut self, base: &Base, context: &mut Context<'_>) {
         let id = base.id;
         let has_majority = context.has_majority_with_disk(id);
-        if !planted!(has_majority, context.flaw, NeedOfDisksUntold => false)
-            || !self.may_tell(context)
-        {
+        if !has_majority || !self.may_tell(context) {
             return;
         }
         context.hear_need_of_disks(id);
@@ -198,9 +192,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     /// `is_awaited`: whether commits or a write of the ack level `all` wait for it.
     fn supply(&self, is_awaited: bool) -> Supply {
         let is_cheaply_helped = || is_awaited && self.lacks_little();
-        let needs_no_share = self.finishes_copy() || is_cheaply_helped();
-        let needs_no_share = planted!(needs_no_share, self.context.flaw, FullFollowerIsFed => true);
-        if needs_no_share {
+        if self.finishes_copy() || is_cheaply_helped() {
             return Supply::Usual;
         }
         let Some(share) = self.share else { return Supply::Nothing };
@@ -264,9 +256,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     fn regains_room(&self, share: DiskShare) -> bool {
         let expected = u128::from(self.room.used.data) * u128::from(self.data);
         let has_shrunk = self.data < share.data;
-        let regains =
-            has_shrunk && expected < u128::from(self.room.data_limit()) * u128::from(share.data);
-        planted!(regains, self.context.flaw, DeletesMissFullFollower => false)
+        has_shrunk && expected < u128::from(self.room.data_limit()) * u128::from(share.data)
     }
 
     /// Bytes of the entries after `index`, if the leader has them all.

@@ -8,7 +8,6 @@
 
 use crate::command::spec::flag;
 use crate::command::{self, Queued, Spec};
-use crate::config::{Bug, planted};
 use crate::context::{Context, writes};
 use crate::ids::{Keyspace, NodeId};
 use crate::peers::Peers;
@@ -31,7 +30,7 @@ pub(crate) fn awaited_disk(raft: &Raft, peers: &Peers) -> Option<NodeId> {
     let spared = followers.find(|it| it.is_spared() && config.is_voter(it.node))?;
     let can_acknowledge = |it: &Progress| is_sound(it, peers) && !it.is_spared();
     let counts = |node| raft.follower(node).is_none_or(can_acknowledge);
-    (!config.quorum(Bug::None, counts)).then_some(spared.node)
+    (!config.quorum(counts)).then_some(spared.node)
 }
 
 impl Replica {
@@ -73,9 +72,8 @@ impl Replica {
 
     #[cold]
     fn needs_full_disk(&self, command: &Queued<'_>, context: &Context<'_>) -> bool {
-        let needs_it = awaited_disk(&self.base.raft, context.peers).is_some()
-            && (writes(command.spec) || self.read_needs_commit(command, context));
-        planted!(needs_it, context.flaw, WriteWaitsForFullDisk => false)
+        awaited_disk(&self.base.raft, context.peers).is_some()
+            && (writes(command.spec) || self.read_needs_commit(command, context))
     }
 
     /// Whether a read needs an entry that is not committed, or a new one for an overdue key.
@@ -84,7 +82,7 @@ impl Replica {
         if spec.has(flag::PUBSUB) {
             return false;
         }
-        if self.needed_by(spec, args, context) > Position::after(self.base.raft.commit()) {
+        if self.needed_by(spec, args) > Position::after(self.base.raft.commit()) {
             return true;
         }
         let store = &self.base.store;

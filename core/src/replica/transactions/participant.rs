@@ -16,8 +16,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Reader;
 use crate::command::{self, Draft, Piece, Queued, Step};
-use crate::config::planted;
-use crate::context::{Context, Origin, Request, writes};
+use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
 use crate::message::{Fate, Finding, Order, Query, Question, Report};
@@ -124,10 +123,7 @@ impl Participant {
     /// Whether commands still wait for the locks. After the patience, they get their error. For
     /// inherited locks, the patience begins once the new leader has applied them.
     pub(in crate::replica) fn is_patient(&self, context: &Context<'_>) -> bool {
-        let ages = |locked: &&Locked| {
-            let is_known = locked.batch.is_some();
-            planted!(is_known, context.flaw, InheritedLocksAgeEarly => true)
-        };
+        let ages = |locked: &&Locked| locked.batch.is_some();
         let age =
             self.locked.as_ref().filter(ages).map(|locked| context.now.mono.since(locked.since));
         age < Some(context.config.timing.patience)
@@ -135,11 +131,7 @@ impl Participant {
 
     /// Whether a command has to wait for the end of the locks.
     pub(in crate::replica) fn delays(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
-        let must_wait = self.bars(request) && self.is_patient(context);
-        if planted!(LockedKeyRead, context.flaw) {
-            return must_wait && writes(request.spec);
-        }
-        must_wait
+        self.bars(request) && self.is_patient(context)
     }
 
     /// Bytes of the results that it keeps for the coordinator.
@@ -305,7 +297,6 @@ pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_
 /// Shows the writes of a piece to the clients that wait for elements, as with any other write.
 fn note_piece(replica: &mut Replica, piece: &[u8], index: Index, context: &Context<'_>) {
     let claims = replica.blocked.waiting_clients() > 0;
-    let claims = planted!(claims, context.flaw, PieceClaimsNothing => false);
     command::each_command(Piece(piece).calls(), |Queued { spec, keyspace, args }| {
         if claims {
             command::uses(spec, *keyspace, args, |one| {
@@ -369,7 +360,7 @@ fn propose(replica: &mut Replica, step: &Rope, context: &mut Context<'_>) -> Ind
     replica.base.batch.push_shared((Origin::None, Proto::Resp2), None, step);
     replica.settle_shared(context.config);
     // The coordinator relies on these steps, so a crash must not undo them.
-    replica.base.batch.synced |= planted!(true, context.flaw, LocksNotSynced => false);
+    replica.base.batch.synced = true;
     replica.base.batch_index()
 }
 
@@ -414,9 +405,7 @@ fn remind_if_due(replica: &mut Replica, context: &mut Context<'_>) {
     for origin in replica.held.first_of_nodes() {
         context.not_taken(id, origin, Fate::Running, Term(0), None);
     }
-    let overdue = locked.batch;
-    let overdue = planted!(overdue, context.flaw, LockedForEver => None);
-    if let Some(batch) = overdue {
+    if let Some(batch) = locked.batch {
         Asker::own(id, context).tell(Report::Overdue { batch }, context);
     }
 }
@@ -430,7 +419,7 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
         unreachable!("the round is of the locked batch");
     };
     let Round { asker, number, .. } = *round;
-    let new = || Drafting::new(Draft::new(store, limits, context.config.bug));
+    let new = || Drafting::new(Draft::new(store, limits));
     let drafting = locked.drafting.get_or_insert_with(new);
     if !drafting.may_run(number) {
         return replica.participant.refuse(&replica.base, context);

@@ -8,7 +8,6 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{Scope, Step};
-use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::entry::Forwarded;
 use crate::ids::{BatchId, PartitionId, Term};
@@ -89,7 +88,6 @@ impl Submissions {
         &mut self,
         base: &Base,
         answers: &Answers,
-        flaw: Flaw,
         mut take: impl FnMut(&Request<'_>, bool) -> bool,
     ) {
         assert!(is_settled(base), "no numbered write is on its way into the log");
@@ -100,7 +98,6 @@ impl Submissions {
         for command in self.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec) {
             let is_fresh =
                 command.forwarded.is_none_or(|write| foretell_fresh(&mut answers, write));
-            let is_fresh = planted!(is_fresh, flaw, ResentTransactionRuns => true);
             if !take(&command.request(&mut buffer), is_fresh) {
                 break;
             }

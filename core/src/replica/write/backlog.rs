@@ -14,7 +14,6 @@ mod forecast;
 use alloc::collections::{BTreeMap, VecDeque};
 
 use crate::command::{Likeness, Spec, items_for};
-use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{Index, NodeId};
 use crate::replica::read::reads::Position;
@@ -62,19 +61,13 @@ struct Running {
 impl Backlog {
     /// Whether a command of a node may join the log now.
     #[inline]
-    pub(in crate::replica) fn has_room(
-        &self,
-        node: NodeId,
-        spec: &Spec,
-        context: &Context<'_>,
-    ) -> bool {
-        !spec.rereads || self.has_room_for_one(node, context)
+    pub(in crate::replica) fn has_room(&self, node: NodeId, spec: &Spec) -> bool {
+        !spec.rereads || self.has_room_for_one(node)
     }
 
     #[inline(never)]
-    fn has_room_for_one(&self, node: NodeId, context: &Context<'_>) -> bool {
-        let has_room = self.expected.get(&node).is_none_or(|expected| *expected < BUDGET);
-        planted!(has_room, context.flaw, CostlyWritesFillTheLog => true)
+    fn has_room_for_one(&self, node: NodeId) -> bool {
+        self.expected.get(&node).is_none_or(|expected| *expected < BUDGET)
     }
 
     /// A write has joined the log.

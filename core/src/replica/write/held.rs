@@ -17,7 +17,6 @@ use alloc::collections::{BTreeMap, VecDeque};
 use core::hint::cold_path;
 
 use crate::command::Spec;
-use crate::config::planted;
 use crate::context::{Context, Origin, Request, StoredRequest, writes};
 use crate::ids::{ClientId, EngineId, Life, NodeId};
 use crate::message::Fate;
@@ -312,7 +311,6 @@ impl Replica {
         let meets_claim = context.now.mono.since(since) < MOST_HELD
             && !request.spec.waits_for_element()
             && self.blocked.meets_claim(&self.base, request, is_first, context);
-        let meets_claim = planted!(meets_claim, context.config.bug, WaiterOvertaken => false);
         meets_claim || self.participant.delays(request, context)
     }
 
@@ -336,8 +334,7 @@ impl Replica {
                 return;
             }
             let node = first.forwarded.map_or(context.config.node, |forwarded| forwarded.node);
-            if !self.backlog.has_room(node, first.spec, context) && self.send_back(outbox, context)
-            {
+            if !self.backlog.has_room(node, first.spec) && self.send_back(outbox, context) {
                 continue;
             }
             let command = self.held.remove(0);

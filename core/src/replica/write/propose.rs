@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, Spec, WATCH};
-use crate::config::{Bug, EngineConfig, Size, planted};
+use crate::config::{EngineConfig, Size};
 use crate::context::portion::Portion;
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
@@ -215,8 +215,7 @@ impl Base {
 
     /// The stamp of the next entry. It is later than all stamps before it in the log.
     fn next_stamp(&mut self, context: &Context<'_>) -> Stamp {
-        let stamp = self.log_clock.stamp(self.log_time(context), context.now.mono);
-        planted!(stamp, context.config.bug, StampGoesBack => Stamp::at(context.now.wall))
+        self.log_clock.stamp(self.log_time(context), context.now.mono)
     }
 
     /// Whether the next part of a batch may be proposed at once.
@@ -263,7 +262,7 @@ impl Replica {
         }
         self.put_write(request, context);
         self.note_write(request, context);
-        let local = request.local && self.may_answer_early(request, context);
+        let local = request.local && self.may_answer_early(request);
         self.base.batch.waiters.push(BatchWaiter { origin, proto, local });
     }
 
@@ -295,7 +294,6 @@ impl Replica {
                 self.recalled.keep_original(request, context);
             }
         }
-        command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.base.store);
         entry::finish_operation(entry, start);
     }
 
@@ -303,7 +301,7 @@ impl Replica {
     #[inline(always)]
     fn note_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         let Request { spec, args, .. } = request;
-        self.note_touched(spec, args, context.config.bug);
+        self.note_touched(spec, args);
         if spec.rereads {
             let position =
                 Position { index: self.base.batch_index(), place: self.base.batch.len() as u32 };
@@ -321,24 +319,22 @@ impl Replica {
     /// Whether a write of the ack level `local` may get its OK before it is applied. No lock, seal
     /// or closed keyspace may refuse it afterwards.
     #[inline(always)]
-    fn may_answer_early(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
+    fn may_answer_early(&self, request: &Request<'_>) -> bool {
         let Request { spec, keyspace, args, .. } = request;
         !self.participant.bars(request)
-            && is_surely_unsealed(&self.base, &self.touched, context.config.bug)
+            && is_surely_unsealed(&self.base, &self.touched)
             && !command::meets_closed(spec, *keyspace, args, &self.base.store)
     }
 
     /// Remembers that the next entry may change the keys of a write.
-    fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
+    fn note_touched(&mut self, spec: &Spec, args: &Args<'_>) {
         let index = self.base.raft.log.last().next();
         let takes = spec.waits_for_element();
         if spec.is_plain {
             self.touched.note(args.at(1), index);
             return self.blocked.note(index, args.at(1), takes);
         }
-        if !planted!(ReadPassesLongBatch, bug) {
-            self.note_consulted(spec, args, index);
-        }
+        self.note_consulted(spec, args, index);
         command::written(spec, args, |name| {
             let Some(name) = name else {
                 self.touched.note_all(index);
@@ -349,11 +345,7 @@ impl Replica {
                 return;
             };
             self.touched.note(name, index);
-            let may_wake = true;
-            let may_wake = planted!(may_wake, bug, RenameWakesNobody => spec.name != "rename");
-            if may_wake {
-                self.blocked.note(index, name, takes);
-            }
+            self.blocked.note(index, name, takes);
         });
     }
 
@@ -396,8 +388,7 @@ impl Replica {
             return;
         }
         cold_path();
-        let has_level = context.ring.level() >= Level::RELEASE_0_3;
-        if self.base.accepts() && (planted!(has_level, context.flaw, OperationAboveLevel => true)) {
+        if self.base.accepts() && context.ring.level() >= Level::RELEASE_0_3 {
             // Until it is applied, further commands repeat it, which does no harm.
             self.propose_barrier(command::encode_trace_removals, context);
         }
@@ -418,7 +409,7 @@ impl Replica {
         self.backlog = Backlog::default();
         self.participant.inherit(&self.base, context.now.mono);
         self.sparing.begin_term(&mut self.base, &self.feeds, &self.queries, context);
-        self.base.find_last_seal(context.config.bug);
+        self.base.find_last_seal();
         if self.base.raft.term().is_unclean() {
             self.base.report_loss(self.loss, context);
         }
@@ -444,7 +435,6 @@ impl Replica {
         }
         let most = context.config.limits.entry_bytes;
         let needs_parts = self.base.batch.bytes() > most;
-        let needs_parts = planted!(needs_parts, context.config.bug, EntryUncut => false);
         if needs_parts && self.base.raft.leads() {
             let waits = !self.base.batch.is_cut()
                 && self.base.batch.entry.len() > ENOUGH.within(&context.config.limits);
@@ -526,9 +516,7 @@ impl Replica {
             }
             // An earlier read of its client may have to be repeated, and must not see the write
             // then. The client gets its replies in order, so waiting delays nothing.
-            let follows_read = self.reads.has_unfinished(waiter.origin);
-            let follows_read = planted!(follows_read, context.flaw, LocalWritePassesRead => false);
-            if follows_read {
+            if self.reads.has_unfinished(waiter.origin) {
                 self.has_local_writes = true;
                 continue;
             }
@@ -555,11 +543,7 @@ impl Replica {
         }
         let index = self.base.raft.propose_buffer(&mut self.base.batch.entry, &mut context.raft());
         let term = self.base.raft.term();
-        for BatchWaiter { mut origin, proto, local } in self.base.batch.waiters.drain(..) {
-            if planted!(ReplyBeforeCommit, context.config.bug) {
-                context.answer(self.base.id, origin, proto, |reply| reply.simple("OK"));
-                origin = Origin::None;
-            }
+        for BatchWaiter { origin, proto, local } in self.base.batch.waiters.drain(..) {
             self.waiters.push_back(Waiter { index, term, origin, proto, local });
             self.has_local_writes |= local;
         }

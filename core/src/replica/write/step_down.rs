@@ -15,7 +15,6 @@ use core::ops::RangeInclusive;
 use crate::bytes::Reader;
 use crate::command::spec::flag;
 use crate::command::{self, Scope};
-use crate::config::planted;
 use crate::context::{Caller, Context, Origin, Request, StoredRequest, writes};
 use crate::entry::{self, Kind};
 use crate::ids::{Index, PartitionId, Term};
@@ -113,7 +112,6 @@ impl Recalled {
         context: &mut Context<'_>,
     ) -> bool {
         let has_earlier = request.origin.client().is_some_and(|client| self.has(client));
-        let has_earlier = planted!(has_earlier, context.flaw, RecalledWritePassed => false);
         has_earlier && self.add(request, context)
     }
 
@@ -277,7 +275,6 @@ pub(in crate::replica) fn overwritten(
 ) {
     let Replica { base: Base { id, raft, .. }, recalled, .. } = replica;
     let place = place_of(write);
-    let place = planted!(place, context.flaw, DeposedLeaderRefuses => None);
     if let Some((place, write)) = place.and_then(|place| recalled.logged.remove_entry(&place)) {
         recalled.unsent.insert(place, write);
         recalled.is_due = true;

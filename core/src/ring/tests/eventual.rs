@@ -57,7 +57,7 @@ fn local_is_a_choice_only_after_the_upgrade_to_0_8() {
     assert_eq!(ring.encode(), of_0_7.encode());
     assert!(set(&mut ring, Ack::Reachable).is_err() && set(&mut ring, Ack::Local).is_ok());
     ring = stored(&ring);
-    ring.apply(&Change::Raise(ring.epoch(), Level::RELEASE_0_8), Bug::None);
+    ring.apply(&Change::Raise(ring.epoch(), Level::RELEASE_0_8));
     assert_eq!(stored(&ring).settings().ack[0], Ack::Reachable);
     assert!(ring.chosen_settings().iter().all(|(name, _)| name != "ack.0"));
     assert_eq!(set(&mut ring, Ack::Local), Ok(()));
@@ -69,7 +69,7 @@ fn no_node_holds_an_eventual_partition_before_the_cluster_is_founded() {
     let mut ring = first_ring().with_eventual(FIRST);
     let id = PartitionId(3);
     assert!(ring.has(id) && !ring.holds(NodeId(1), id));
-    ring.apply(&Change::Reached(PartitionId::RING, Epoch(0)), Bug::None);
+    ring.apply(&Change::Reached(PartitionId::RING, Epoch(0)));
     assert!(ring.holds(NodeId(1), id));
     assert!(Ring::fixed(&two_partitions()).with_eventual(FIRST).holds(NodeId(1), id));
 }
@@ -80,12 +80,12 @@ fn a_drain_ends_only_after_the_handover() {
     let leaver = NodeId(1);
     ring.set_state(leaver, State::Draining).unwrap();
     let (id, epoch, stays) = loop {
-        ring.apply(&ring.plan(&Silent::default(), Bug::None).unwrap(), Bug::None);
+        ring.apply(&ring.plan(&Silent::default()).unwrap());
         if let Some((id, row)) = eventual_rows(&ring).find(|(_, row)| row.is_moving()) {
             break (id, row.epoch, row.target[0]);
         }
         let moved = ring.rows().map(|(id, row)| Change::Reached(id, row.epoch));
-        moved.collect::<Vec<_>>().iter().for_each(|change| ring.apply(change, Bug::None));
+        moved.collect::<Vec<_>>().iter().for_each(|change| ring.apply(change));
     };
     for void in [
         Change::Reached(id, epoch),
@@ -99,7 +99,7 @@ fn a_drain_ends_only_after_the_handover() {
     assert!(ring.notes(&silent).iter().any(|note| note.starts_with("node 1 has not handed over")));
     let mut removed = ring.clone();
     removed.set_state(leaver, State::Out).unwrap();
-    ring.apply(&Change::Left(id, epoch, leaver), Bug::None);
+    ring.apply(&Change::Left(id, epoch, leaver));
     for ring in [&mut ring, &mut removed] {
         assert!(!ring.holds(leaver, id) && ring.is_changed_by(&Change::Reached(id, epoch)));
         settle(ring, &[]);
@@ -118,10 +118,10 @@ fn with_two_copies_only_eventual_partitions_replace_a_dead_node() {
     let stuck = consensus(&ring);
     let dead = Silent { nodes: nodes(&[3]), overdue: nodes(&[3]) };
     // The dead node reports nothing, so no move may wait for it.
-    while let Some(plan) = ring.plan(&dead, Bug::None) {
-        ring.apply(&plan, Bug::None);
+    while let Some(plan) = ring.plan(&dead) {
+        ring.apply(&plan);
         let moved = ring.rows().map(|(id, row)| Change::Reached(id, row.epoch));
-        moved.collect::<Vec<_>>().iter().for_each(|change| ring.apply(change, Bug::None));
+        moved.collect::<Vec<_>>().iter().for_each(|change| ring.apply(change));
     }
     let alive = |row: Row<'_>| crate::quorum::same_nodes(row.target, &nodes(&[1, 2]));
     assert!(eventual_rows(&ring).all(|(_, row)| row.reached && alive(row)));
@@ -135,7 +135,7 @@ fn resharding_leaves_eventual_partitions_alone() {
     let begin = Step::Begin(vec![nodes(&[1, 2, 3]); 4]);
     let switch = [begin.clone(), Step::Pause, Step::Seal(Vec::new()), Step::Switch];
     for step in [begin, Step::Cancel].into_iter().chain(switch) {
-        ring.apply(&Change::Reshard(ring.epoch(), step), Bug::None);
+        ring.apply(&Change::Reshard(ring.epoch(), step));
         assert_eq!(Ring::decode(&ring.encode()).as_ref(), Ok(&ring));
         assert!(eventual_rows(&ring).eq(before.rows()));
     }

@@ -30,7 +30,7 @@ fn a_new_cluster_has_the_third_replica_while_three_nodes_can_hold_it() {
     assert_eq!((replicas(&ring), load(&ring, 2)), ([12, 12], 0));
     assert_eq!(ring.under_replicated(|node| node.0 != 2).len(), 6, "no node can be the third");
 
-    ring.apply(&Change::Join(Member::new(NodeId(2))), Bug::None);
+    ring.apply(&Change::Join(Member::new(NodeId(2))));
     settle(&mut ring, &[]);
     assert_eq!(replicas(&ring), [18, 12]);
     ring.set_by_name("third-replica", "off").unwrap();
@@ -44,7 +44,7 @@ fn an_upgraded_cluster_gets_the_third_replica_only_by_command() {
     let suggests = |ring: &Ring, command| ring.advice().concat().contains(command);
     assert!(suggests(&ring, "ring upgrade"));
     assert!(ring.set_by_name("third-replica", "on").unwrap_err().contains("ring upgrade"));
-    ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN), Bug::None);
+    ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN));
     assert_eq!((settle(&mut ring, &[]), replicas(&ring)), (0, [12, 12]));
     assert!(suggests(&ring, "third-replica on") && !suggests(&ring, "ring upgrade"));
     ring.set_by_name("third-replica", "on").unwrap();
@@ -61,7 +61,7 @@ fn the_default_prefixes_are_those_of_the_founding_level() {
         let mut ring = first_ring().with_colocation(Colocation::QUEUES_0_4).founded_at(level);
         assert_eq!(Ring::decode(&ring.encode()).as_ref(), Ok(&ring));
         assert!(ring.chosen_settings().iter().all(|(name, _)| name != "colocate"));
-        ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN), Bug::None);
+        ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN));
         assert_eq!([ring.wanted_colocation(), ring.partitioning().colocation()], [&list; 2]);
     }
 }
@@ -71,7 +71,7 @@ fn a_list_named_default_is_that_of_the_level() {
     let mut ring = first_ring().founded_at(Level::RELEASE_0_3);
     ring.set_by_name("colocate", "default").unwrap();
     assert_eq!(*ring.wanted_colocation(), Colocation::QUEUES);
-    ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN), Bug::None);
+    ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN));
     ring.set_by_name("colocate", "default").unwrap();
     assert_eq!(*ring.wanted_colocation(), Colocation::QUEUES_0_4);
 }
@@ -92,7 +92,7 @@ fn an_upgrade_of_one_partition_renews_only_the_default_prefixes() {
             Settings::default(),
         );
         let mut ring = first.with_colocation(before).founded_at(Level::RELEASE_0_3);
-        ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN), Bug::None);
+        ring.apply(&Change::Raise(ring.epoch(), Level::SPOKEN));
         assert_eq!(*ring.wanted_colocation(), after);
     }
 }

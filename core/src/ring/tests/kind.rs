@@ -14,7 +14,7 @@ fn set(ring: &mut Ring, name: &str, value: &str) -> Result<(), String> {
 fn apply(ring: &mut Ring, change: Change) {
     let change = [change];
     assert_eq!(Change::decode(&Change::encode(&change)).unwrap(), change);
-    ring.apply(&change[0], Bug::None);
+    ring.apply(&change[0]);
     assert_eq!(Ring::decode(&ring.encode()).as_ref(), Ok(&*ring));
 }
 
@@ -42,7 +42,7 @@ fn at_the_first_level_no_kind_changes_the_ring() {
 fn a_closed_keyspace_becomes_eventual_for_good() {
     let (mut ring, since) = closing();
     assert_eq!(ring.wanted_closed(), Some((since, KeyspaceSet(8))));
-    assert_eq!(ring.plan(&Silent::default(), Bug::None), None, "it does not settle meanwhile");
+    assert_eq!(ring.plan(&Silent::default()), None, "it does not settle meanwhile");
     apply(&mut ring, Change::EndClosing(Epoch(since.0 - 1), Ok(())));
     assert!(ring.eventual_keyspaces().is_empty());
     apply(&mut ring, Change::EndClosing(since, Ok(())));
@@ -75,7 +75,7 @@ fn a_change_of_kind_and_a_resharding_exclude_each_other() {
     let (mut ring, since) = closing();
     assert!(set(&mut ring, "kind.4", "eventual").is_err_and(|why| why.contains("keyspace 3")));
     set(&mut ring, "partitions", "4").unwrap();
-    assert_eq!(ring.plan(&Silent::default(), Bug::None), None);
+    assert_eq!(ring.plan(&Silent::default()), None);
     let begin = Step::Begin(vec![nodes(&[1, 2, 3]); 4]);
     assert!(!ring.is_changed_by(&Change::Reshard(ring.epoch(), begin)));
     apply(&mut ring, Change::EndClosing(since, Err(Failure::TooSlow)));

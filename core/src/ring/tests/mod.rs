@@ -9,7 +9,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::*;
-use crate::config::Bug;
 use crate::placement::{KeyspaceSet, Site};
 
 fn nodes(ids: &[u32]) -> Vec<NodeId> {
@@ -42,12 +41,12 @@ fn settle(ring: &mut Ring, dead: &[u32]) -> u64 {
             Some(node) if ring.is_eventual(id) => Change::Left(id, row.epoch, node),
             _ => Change::Reached(id, row.epoch),
         });
-        let Some(change) = ring.plan(&silent, Bug::None).or(report) else {
+        let Some(change) = ring.plan(&silent).or(report) else {
             return ring.moved() - before;
         };
         let change = [change];
         assert_eq!(Change::decode(&Change::encode(&change)).unwrap(), change);
-        ring.apply(&change[0], Bug::None);
+        ring.apply(&change[0]);
         assert_eq!(Ring::decode(&ring.encode()).as_ref(), Ok(&*ring));
     }
 }
@@ -60,7 +59,7 @@ fn load(ring: &Ring, node: u32) -> u64 {
 fn only_the_replicas_of_a_node_that_joins_or_leaves_move() {
     let mut ring = ring_of(1);
     for node in 2..=7 {
-        ring.apply(&Change::Join(Member::new(NodeId(node))), Bug::None);
+        ring.apply(&Change::Join(Member::new(NodeId(node))));
         assert_eq!(settle(&mut ring, &[]), (48 / u64::from(node)).min(16), "node {node} joins");
         assert!(ring.is_settled());
     }
@@ -95,7 +94,7 @@ fn a_resharding_begins_again_without_the_nodes_of_a_dead_partition() {
     let first = ring.reshard().unwrap().to;
     let dead = Silent { nodes: nodes(&[4]), overdue: nodes(&[4]) };
     for _ in ["away", "cancel", "begin"] {
-        ring.apply(&ring.plan(&dead, Bug::None).unwrap(), Bug::None);
+        ring.apply(&ring.plan(&dead).unwrap());
     }
     let second = ring.reshard().unwrap().to;
     assert!(second != first && second.each_partition().all(|id| !ring.holds(NodeId(4), id)));
@@ -105,9 +104,9 @@ fn a_resharding_begins_again_without_the_nodes_of_a_dead_partition() {
 fn a_late_change_has_no_effect() {
     let mut ring = ring_of(4);
     ring.set_state(NodeId(1), State::Draining).unwrap();
-    let plan = ring.plan(&Silent::default(), Bug::None).unwrap();
+    let plan = ring.plan(&Silent::default()).unwrap();
     let mut moving = ring.clone();
-    moving.apply(&plan, Bug::None);
+    moving.apply(&plan);
     ring.set_state(NodeId(1), State::In).unwrap();
     let (id, _) = moving.rows().find(|(_, row)| row.is_moving()).unwrap();
     assert!(!ring.is_changed_by(&plan));
@@ -121,7 +120,7 @@ fn gateways_vote_and_hold_no_keys() {
     let mut ring = ring_of(3);
     for node in nodes(&[4, 5, 6]) {
         let gateway = Member { role: NodeRole::Gateway, ..Member::new(node) };
-        ring.apply(&Change::Join(gateway), Bug::None);
+        ring.apply(&Change::Join(gateway));
     }
     assert_eq!(settle(&mut ring, &[]), 0);
     assert_eq!(ring.row(PartitionId::RING).target, nodes(&[4, 5, 6]));
@@ -149,7 +148,7 @@ fn impossible_wishes_change_nothing() {
         assert!(outcome.as_ref().is_err_and(|why| why.contains(expected)), "{outcome:?}");
     }
     let gateway = Member { role: NodeRole::Gateway, ..Member::new(NodeId(2)) };
-    ring.apply(&Change::Join(gateway), Bug::None);
+    ring.apply(&Change::Join(gateway));
     assert_eq!(ring, before);
 }
 

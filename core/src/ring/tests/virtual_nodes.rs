@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 use super::*;
 
 fn upgraded(mut ring: Ring) -> Ring {
-    ring.apply(&Change::Raise(ring.epoch(), Level::RELEASE_0_5), Bug::None);
+    ring.apply(&Change::Raise(ring.epoch(), Level::RELEASE_0_5));
     assert_eq!(settle(&mut ring, &[]), 0);
     ring
 }
@@ -41,7 +41,7 @@ fn a_new_number_moves_replicas_and_keeps_the_balance() {
 fn a_later_join_moves_only_its_share_and_the_same_number_nothing() {
     let mut ring = upgraded(ring_of(5));
     set(&mut ring, "8");
-    ring.apply(&Change::Join(Member::new(NodeId(6))), Bug::None);
+    ring.apply(&Change::Join(Member::new(NodeId(6))));
     assert_eq!(settle(&mut ring, &[]), 8);
     assert_eq!(set(&mut ring, "8"), 0);
 }
@@ -58,7 +58,7 @@ fn no_leader_changes_if_each_node_has_all_partitions() {
 fn a_node_that_dies_meanwhile_is_replaced() {
     let mut ring = upgraded(ring_of(6));
     ring.set_by_name(VIRTUAL_NODES, "2").unwrap();
-    ring.apply(&ring.plan(&Silent::default(), Bug::None).unwrap(), Bug::None);
+    ring.apply(&ring.plan(&Silent::default()).unwrap());
     settle(&mut ring, &[6]);
     assert!(ring.is_settled() && load(&ring, 6) == 0);
 }

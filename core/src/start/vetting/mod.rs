@@ -26,7 +26,6 @@ use super::config::StartConfig;
 use super::greeting::{Directory, Greeting, RingFacts};
 use super::question::{Answer, Form, Question, Target};
 use super::reasons::{Notice, Refusal};
-use crate::config::planted;
 use crate::ids::NodeId;
 use crate::ring::State;
 use crate::time::{Instant, Span};
@@ -177,8 +176,7 @@ impl Vetting {
     /// Whether the answers to those questions show enough members to repair this node. Until then,
     /// it has to leave its files as they are.
     pub fn has_repairers(&self, answers: &[Answer]) -> bool {
-        let has_repairers = repair::has_repairers(answers, &self.base);
-        planted!(has_repairers, self.base.config.flaw, RepairersNotAwaited => true)
+        repair::has_repairers(answers, &self.base)
     }
 
     /// Lets this node join again if it was removed.
@@ -191,7 +189,6 @@ impl Vetting {
     pub fn reserve(&mut self, least: u32) -> u32 {
         let Facts { now, ring, ref addresses, .. } = self.base.facts;
         let recent = self.reserved.filter(|it| now.since(it.at) < RESERVED_FOR);
-        let recent = planted!(recent, self.base.config.flaw, ReservationForgotten => None);
         let heard = addresses.keys().copied().fold(self.base.config.node, Ord::max);
         let last = recent.map_or(0, |it| it.number).max(heard.0).max(ring.last_node);
         let number = last.saturating_add(1).max(least);
@@ -231,7 +228,7 @@ impl Vetting {
 
     /// Whether the last node at an address had another identity than this one.
     pub fn is_foreign(&self, at: SocketAddr) -> bool {
-        planted!(self.base.is_foreign(at), self.base.config.flaw, ForeignNodeUnnoticed => false)
+        self.base.is_foreign(at)
     }
 
     /// Whether a handshake with an address was ever tried.

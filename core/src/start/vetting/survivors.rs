@@ -9,7 +9,6 @@ use alloc::collections::BTreeMap;
 
 use super::Action;
 use super::base::{Base, MOST_NODES};
-use crate::config::planted;
 use crate::start::config::RING_VOTERS;
 use crate::start::greeting::Greeting;
 use crate::start::reasons::Notice;
@@ -68,8 +67,7 @@ impl Survivors {
 
     /// Whether any caller holds the founding.
     pub(super) fn holds(&self, base: &Base) -> bool {
-        let holds = self.0.values().any(|it| it.holds(base));
-        planted!(holds, base.config.flaw, SurvivorHoldsNothing => false)
+        self.0.values().any(|it| it.holds(base))
     }
 
     /// Whether this caller holds the founding.

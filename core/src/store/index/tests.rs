@@ -3,7 +3,6 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::config::Flaw;
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::rng::{Chance, Seed};
@@ -17,8 +16,7 @@ const DEFINITIONS: [&str; 2] = [
 ];
 
 /// One key a call, so that changes fall between the parts of a drain and of a scan.
-const SLOWLY: Upkeep =
-    Upkeep { drain_steps: 0, scan_steps: 1, ordered: KeyspaceSet(1), flaw: Flaw::None };
+const SLOWLY: Upkeep = Upkeep { drain_steps: 0, scan_steps: 1, ordered: KeyspaceSet(1) };
 const AT_ONCE: Upkeep = Upkeep { drain_steps: u64::MAX, scan_steps: u64::MAX, ..SLOWLY };
 
 fn key(name: &str) -> Key<'_> {

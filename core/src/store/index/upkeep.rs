@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 
 use driftless_search::{Definition, Records as _};
 
-use crate::config::{Flaw, planted};
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::store::Store;
@@ -28,7 +27,6 @@ pub(crate) struct Upkeep {
     pub(crate) scan_steps: u64,
     /// The keyspaces that keep their names in order.
     pub(crate) ordered: KeyspaceSet,
-    pub(crate) flaw: Flaw,
 }
 
 impl Store {
@@ -83,17 +81,17 @@ impl Store {
         let was_cleared = self.watch_mut(INDEXED_KEYSPACE).map(|it| &mut it.was_cleared);
         let was_cleared = was_cleared.is_some_and(core::mem::take);
         let mut all = core::mem::take(&mut self.indexes.all);
-        if was_cleared && !planted!(IndexOutlivesFlush, upkeep.flaw) {
+        if was_cleared {
             self.indexes.retired.extend(all.drain(..).map(|index| index.contents));
         }
         if was_cleared || self.has_new_catalog() {
-            all = self.follow_catalog(all, upkeep.flaw);
+            all = self.follow_catalog(all);
         }
         self.indexes.catalog_digest = self.digest_of(INDEXES.keyspace);
         self.drain(&mut all, upkeep);
         let mut steps = upkeep.scan_steps;
         for index in &mut all {
-            self.fill(index, &mut steps, upkeep.flaw);
+            self.fill(index, &mut steps);
         }
         self.indexes.all = all;
         for keyspace in upkeep.ordered.iter() {
@@ -185,8 +183,8 @@ impl Store {
     }
 
     /// The indexes of the catalog. Those among the `old` ones stay as they are.
-    fn follow_catalog(&mut self, mut old: Vec<SearchIndex>, flaw: Flaw) -> Vec<SearchIndex> {
-        let is_load = planted!(!self.indexes.has_caught_up, flaw, OldIndexSeemsNew => false);
+    fn follow_catalog(&mut self, mut old: Vec<SearchIndex>) -> Vec<SearchIndex> {
+        let is_load = !self.indexes.has_caught_up;
         self.indexes.catalog_version = self.get(INDEXES).map(|value| value.version);
         let mut all = Vec::new();
         for stored in Catalog::of(self).0 {
@@ -224,14 +222,10 @@ impl Store {
         while spent <= upkeep.drain_steps
             && let Some(mut note) = self.watch_mut(INDEXED_KEYSPACE).and_then(Watch::take_note)
         {
-            let key = Key { keyspace: INDEXED_KEYSPACE, name: &note.name };
-            if planted!(IndexKeepsRemovedKeys, upkeep.flaw) && self.get(key).is_none() {
-                continue;
-            }
             while spent <= upkeep.drain_steps
                 && let Some(index) = all.get_mut(note.indexes_done)
             {
-                spent += self.follow(&mut note, index, upkeep.drain_steps - spent, upkeep.flaw);
+                spent += self.follow(&mut note, index, upkeep.drain_steps - spent);
             }
             if note.indexes_done < all.len() {
                 self.watch_mut(INDEXED_KEYSPACE).expect("it has had the note").begun = Some(note);
@@ -241,7 +235,7 @@ impl Store {
     }
 
     /// Lets the next index of a note read its key, for about `steps`. Returns the steps taken.
-    fn follow(&self, note: &mut Note, index: &mut SearchIndex, steps: u64, flaw: Flaw) -> u64 {
+    fn follow(&self, note: &mut Note, index: &mut SearchIndex, steps: u64) -> u64 {
         let is_followed = index.state() != IndexState::OutOfMemory;
         let contents = &mut index.contents;
         if !is_followed || !contents.definition().covers(&note.name) {
@@ -255,14 +249,13 @@ impl Store {
             note.has_begun = true;
         }
         spent += contents.continue_update(steps);
-        let has_ended = planted!(!contents.is_updating(), flaw, IndexLeavesUpdateOpen => true);
-        if note.has_begun && has_ended {
+        if note.has_begun && !contents.is_updating() {
             note.turn_to(note.indexes_done + 1);
         }
         spent
     }
 
-    fn fill(&self, index: &mut SearchIndex, steps: &mut u64, flaw: Flaw) {
+    fn fill(&self, index: &mut SearchIndex, steps: &mut u64) {
         let SearchIndex { contents, progress, .. } = index;
         while *steps > 0 && progress.state() == IndexState::Building {
             if contents.is_updating() {
@@ -275,10 +268,6 @@ impl Store {
             };
             let spent = contents.begin_update(&name, self.document(&name, contents));
             *steps = steps.saturating_sub(spent);
-            if planted!(IndexScanEndsEarly, flaw) {
-                contents.continue_update(u64::MAX);
-                *progress = Progress::Ready;
-            }
         }
     }
 

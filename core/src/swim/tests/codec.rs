@@ -93,7 +93,7 @@ fn a_datagram_holds_as_many_updates_as_fit() {
 #[test]
 fn no_datagram_breaks_a_node() {
     let mut chance = Chance::new(Seed::from_number(1), 0);
-    let mut world = World::cluster(1, Bug::None, 2);
+    let mut world = World::cluster(1, 2);
     for _ in 0..300 {
         for message in messages() {
             let (_, mut bytes) = write(&message, &updates());

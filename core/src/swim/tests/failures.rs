@@ -3,8 +3,8 @@
 use super::*;
 
 /// A dead node is declared dead by all within ten seconds.
-pub(super) fn the_dead_are_found(seed: u64, count: u32, bug: Bug) -> Result<u64, &'static str> {
-    let mut world = World::cluster(seed, bug, count);
+fn the_dead_are_found(seed: u64, count: u32) -> Result<u64, &'static str> {
+    let mut world = World::cluster(seed, count);
     world.run(seed * 137 % 1_000);
     world.kill(2);
     let suspected =
@@ -28,7 +28,7 @@ pub(super) fn the_dead_are_found(seed: u64, count: u32, bug: Bug) -> Result<u64,
 fn a_dead_node_is_declared_dead_by_all_within_ten_seconds() {
     for count in [2, 3, 5, 10] {
         for seed in 0..8 {
-            let took = the_dead_are_found(seed, count, Bug::None);
+            let took = the_dead_are_found(seed, count);
             assert!(took.is_ok(), "{took:?} with {count} nodes, seed {seed}");
         }
     }
@@ -36,7 +36,7 @@ fn a_dead_node_is_declared_dead_by_all_within_ten_seconds() {
 
 #[test]
 fn the_last_node_detects_that_all_others_died_at_once() {
-    let mut world = World::cluster(1, Bug::None, 3);
+    let mut world = World::cluster(1, 3);
     world.kill(2);
     world.kill(3);
     let dead = |world: &World| world.all_see(2, Liveness::Dead) && world.all_see(3, Liveness::Dead);
@@ -44,25 +44,18 @@ fn the_last_node_detects_that_all_others_died_at_once() {
 }
 
 /// A node that one other member cannot reach is not suspected, because others can reach it.
-pub(super) fn an_unreachable_node_is_not_suspected(bug: Bug) -> Result<(), &'static str> {
-    let mut world = World::cluster(2, bug, 5);
+#[test]
+fn a_live_node_behind_a_one_way_link_is_not_suspected() {
+    let mut world = World::cluster(2, 5);
     world.cut.insert((1, 2));
     world.cut.insert((4, 1));
     world.run(120_000);
-    if world.count(Liveness::Suspect) + world.count(Liveness::Dead) > 0 {
-        return Err("a live node was suspected");
-    }
-    Ok(())
-}
-
-#[test]
-fn a_live_node_behind_a_one_way_link_is_not_suspected() {
-    an_unreachable_node_is_not_suspected(Bug::None).expect("other members reach the node");
+    assert_eq!(world.count(Liveness::Suspect) + world.count(Liveness::Dead), 0);
 }
 
 #[test]
 fn packet_loss_does_not_cause_false_deaths() {
-    let mut world = World::cluster(3, Bug::None, 5);
+    let mut world = World::cluster(3, 5);
     world.loss = 200;
     world.run(300_000);
     assert_eq!(world.count(Liveness::Dead), 0);
@@ -73,31 +66,22 @@ fn packet_loss_does_not_cause_false_deaths() {
 }
 
 /// A node that is cut off briefly is suspected, and refutes it with a higher incarnation.
-pub(super) fn a_suspect_can_refute(bug: Bug) -> Result<(), &'static str> {
-    let mut world = World::cluster(4, bug, 3);
+#[test]
+fn a_false_suspicion_is_refuted_by_a_higher_incarnation() {
+    let mut world = World::cluster(4, 3);
     world.split(&[2], &[1, 3]);
     let suspected = |world: &World| world.sees(1, 2, Liveness::Suspect);
     assert!(world.time_until(10_000, suspected) < 10_000, "the node is suspected");
     world.cut.clear();
     world.run(20_000);
-    if world.count(Liveness::Dead) > 0 {
-        return Err("the live node was declared dead");
-    }
+    assert_eq!(world.count(Liveness::Dead), 0);
     let raised = world.view(1, 2).is_some_and(|member| member.incarnation > 100);
-    if !raised || !world.agree_alive(&[1, 2, 3]) {
-        return Err("the node did not refute with a higher incarnation");
-    }
-    Ok(())
-}
-
-#[test]
-fn a_false_suspicion_is_refuted_by_a_higher_incarnation() {
-    a_suspect_can_refute(Bug::None).expect("the node refutes the suspicion");
+    assert!(raised && world.agree_alive(&[1, 2, 3]), "the node refutes the suspicion");
 }
 
 #[test]
 fn a_node_that_was_suspended_does_not_declare_others_dead() {
-    let mut world = World::cluster(5, Bug::None, 5);
+    let mut world = World::cluster(5, 5);
     world.host(1).events.clear();
     world.pause(1, 20_000);
     world.run(20_100);
@@ -114,7 +98,7 @@ fn a_node_that_was_suspended_does_not_declare_others_dead() {
 
 #[test]
 fn a_slow_node_does_not_declare_others_dead() {
-    let mut world = World::cluster(6, Bug::None, 5);
+    let mut world = World::cluster(6, 5);
     for _ in 0..60 {
         world.pause(1, 1_500);
         world.run(1_550);
@@ -133,7 +117,7 @@ fn a_slow_node_does_not_declare_others_dead() {
 #[test]
 fn the_same_seed_sends_the_same_bytes() {
     let run = |seed| {
-        let mut world = World::cluster(seed, Bug::None, 5);
+        let mut world = World::cluster(seed, 5);
         world.loss = 100;
         world.kill(3);
         world.run(30_000);

@@ -3,8 +3,9 @@
 use super::*;
 
 /// All members learn the higher incarnation of a restarted node.
-pub(super) fn a_restart_is_noticed(bug: Bug) -> Result<(), &'static str> {
-    let mut world = World::cluster(1, bug, 3);
+#[test]
+fn a_restarted_node_gets_a_higher_incarnation() {
+    let mut world = World::cluster(1, 3);
     world.kill(2);
     world.run(1_000);
     let mut again = config(2, &[1]);
@@ -13,23 +14,13 @@ pub(super) fn a_restart_is_noticed(bug: Bug) -> Result<(), &'static str> {
     world.start_as(2, again);
     world.run(10_000);
     let new = |place| world.view(place, 2).is_some_and(|member| member.incarnation == 200);
-    if !new(1) || !new(3) || world.went_backwards {
-        return Err("the new incarnation did not spread");
-    }
-    if world.view(3, 2).is_none_or(|member| member.about != [9; 3]) {
-        return Err("the metadata is old");
-    }
-    Ok(())
-}
-
-#[test]
-fn a_restarted_node_gets_a_higher_incarnation() {
-    a_restart_is_noticed(Bug::None).expect("the higher incarnation wins");
+    assert!(new(1) && new(3) && !world.went_backwards, "the new incarnation spreads");
+    assert!(world.view(3, 2).is_some_and(|member| member.about == [9; 3]), "the metadata is new");
 }
 
 #[test]
 fn a_node_whose_clock_went_back_raises_its_incarnation() {
-    let mut world = World::cluster(2, Bug::None, 3);
+    let mut world = World::cluster(2, 3);
     world.kill(2);
     world.run(30_000);
     assert!(world.all_see(2, Liveness::Dead));
@@ -43,7 +34,7 @@ fn a_node_whose_clock_went_back_raises_its_incarnation() {
 
 #[test]
 fn a_node_may_restart_at_another_address() {
-    let mut world = World::cluster(3, Bug::None, 3);
+    let mut world = World::cluster(3, 3);
     world.kill(2);
     let mut moved = config(2, &[1]);
     moved.incarnation = 200;
@@ -60,7 +51,7 @@ fn a_node_may_restart_at_another_address() {
 
 #[test]
 fn the_duplicate_process_with_the_lower_incarnation_is_superseded() {
-    let mut world = World::cluster(4, Bug::None, 3);
+    let mut world = World::cluster(4, 3);
     let mut namesake = config(2, &[1]);
     namesake.address = address(12);
     namesake.incarnation = 90;
@@ -77,7 +68,7 @@ fn the_duplicate_process_with_the_lower_incarnation_is_superseded() {
 
 #[test]
 fn a_superseded_process_takes_over_when_the_other_dies() {
-    let mut world = World::cluster(5, Bug::None, 3);
+    let mut world = World::cluster(5, 3);
     let mut namesake = config(2, &[1]);
     namesake.address = address(12);
     namesake.incarnation = 200;
@@ -96,7 +87,7 @@ fn a_superseded_process_takes_over_when_the_other_dies() {
 
 #[test]
 fn a_duplicate_process_may_join_through_its_namesake() {
-    let mut world = World::new(4, Bug::None);
+    let mut world = World::new(4);
     (1..=2).for_each(|node| world.start(node));
     world.run(5_000);
     let mut namesake = config(2, &[2]);
@@ -109,7 +100,7 @@ fn a_duplicate_process_may_join_through_its_namesake() {
 
 #[test]
 fn a_superseded_process_ends_the_suspicion_of_its_namesake_itself() {
-    let mut world = World::new(4, Bug::None);
+    let mut world = World::new(4);
     world.timing.digest_every = Span::millis(500);
     (1..=2).for_each(|node| world.start(node));
     world.run(5_000);
@@ -128,7 +119,7 @@ fn a_superseded_process_ends_the_suspicion_of_its_namesake_itself() {
 
 #[test]
 fn a_superseded_process_leaves_without_a_word() {
-    let mut world = World::cluster(4, Bug::None, 3);
+    let mut world = World::cluster(4, 3);
     let mut namesake = config(2, &[1]);
     namesake.address = address(12);
     namesake.incarnation = 90;
@@ -144,7 +135,7 @@ fn a_superseded_process_leaves_without_a_word() {
 
 #[test]
 fn a_node_does_not_answer_for_a_dead_one_at_the_same_address() {
-    let mut world = World::cluster(6, Bug::None, 3);
+    let mut world = World::cluster(6, 3);
     world.kill(2);
     let mut other = config(4, &[1]);
     other.address = address(2);
@@ -154,22 +145,13 @@ fn a_node_does_not_answer_for_a_dead_one_at_the_same_address() {
 }
 
 /// A node of another cluster cannot join.
-pub(super) fn clusters_keep_apart(bug: Bug) -> Result<(), &'static str> {
-    let mut world = World::cluster(7, bug, 2);
+#[test]
+fn datagrams_of_another_cluster_are_dropped() {
+    let mut world = World::cluster(7, 2);
     let mut stranger = config(3, &[1]);
     stranger.cluster = ClusterId(8);
     world.start_as(3, stranger);
     world.run(10_000);
-    if world.view(1, 3).is_some() || world.view(3, 1).is_some() {
-        return Err("two clusters have merged");
-    }
-    if !world.has_event(1, &Event::ForeignCluster) {
-        return Err("the datagram was not reported");
-    }
-    Ok(())
-}
-
-#[test]
-fn datagrams_of_another_cluster_are_dropped() {
-    clusters_keep_apart(Bug::None).expect("clusters keep apart");
+    assert!(world.view(1, 3).is_none() && world.view(3, 1).is_none(), "the clusters keep apart");
+    assert!(world.has_event(1, &Event::ForeignCluster), "the datagram is reported");
 }

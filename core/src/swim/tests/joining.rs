@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn nodes_join_through_one_seed_in_any_order() {
     for order in [[1, 2, 3, 4], [4, 3, 2, 1], [3, 1, 4, 2]] {
-        let mut world = World::new(1, Bug::None);
+        let mut world = World::new(1);
         for node in order {
             world.start(node);
             world.run(3_000);
@@ -18,7 +18,7 @@ fn nodes_join_through_one_seed_in_any_order() {
 
 #[test]
 fn fifty_nodes_started_at_once_join() {
-    let mut world = World::new(2, Bug::None);
+    let mut world = World::new(2);
     world.loss = 50;
     for node in 1..=50 {
         world.start(node);
@@ -31,7 +31,7 @@ fn fifty_nodes_started_at_once_join() {
 /// The cluster has more members than fit into one page of a summary.
 #[test]
 fn a_new_node_gets_the_whole_view_of_a_large_cluster_at_once() {
-    let mut world = World::new(8, Bug::None);
+    let mut world = World::new(8);
     let mut all: Vec<u32> = (1..=100).collect();
     for &node in &all {
         world.start(node);
@@ -51,7 +51,7 @@ fn a_new_node_gets_the_whole_view_of_a_large_cluster_at_once() {
 
 #[test]
 fn nodes_join_through_a_seed_that_starts_late() {
-    let mut world = World::new(3, Bug::None);
+    let mut world = World::new(3);
     world.start(2);
     world.start(3);
     world.run(60_000);
@@ -63,7 +63,7 @@ fn nodes_join_through_a_seed_that_starts_late() {
 
 #[test]
 fn a_node_may_be_its_own_seed() {
-    let mut world = World::new(4, Bug::None);
+    let mut world = World::new(4);
     let mut alias = config(1, &[8, 2]);
     alias.seeds.push(address(1));
     world.start_as(1, alias);
@@ -75,14 +75,14 @@ fn a_node_may_be_its_own_seed() {
 
 #[test]
 fn the_metadata_of_a_node_reaches_all() {
-    let world = World::cluster(5, Bug::None, 4);
+    let world = World::cluster(5, 4);
     let reported = world.view(4, 3).expect("4 knows 3");
     assert_eq!((reported.fingerprint, reported.about.as_slice()), (1, [3; 20].as_slice()));
 }
 
 #[test]
 fn a_leaving_node_is_known_as_left_at_once_and_for_long() {
-    let mut world = World::cluster(6, Bug::None, 5);
+    let mut world = World::cluster(6, 5);
     world.leave(3);
     world.run(100);
     assert!(world.all_see(3, Liveness::Left), "the leaving node informed the others");
@@ -96,7 +96,7 @@ fn a_leaving_node_is_known_as_left_at_once_and_for_long() {
 
 #[test]
 fn a_node_that_left_rejoins_with_a_higher_incarnation() {
-    let mut world = World::cluster(7, Bug::None, 3);
+    let mut world = World::cluster(7, 3);
     world.leave(2);
     world.run(500);
     world.kill(2);

@@ -4,7 +4,7 @@ use super::*;
 
 /// The datagrams that a node of an idle cluster sends in 1,000 seconds.
 fn idle_load(count: u32) -> u64 {
-    let mut world = World::cluster(1, Bug::None, count);
+    let mut world = World::cluster(1, count);
     world.run(20_000);
     let sent = |world: &World| world.hosts.values().map(|host| host.sent).sum::<u64>();
     let before = sent(&world);
@@ -29,7 +29,7 @@ fn the_load_of_a_node_does_not_grow_with_the_cluster() {
 
 #[test]
 fn members_are_limited() {
-    let mut world = World::new(2, Bug::None);
+    let mut world = World::new(2);
     world.timing.members_max = 6;
     for node in 1..=10 {
         world.start(node);
@@ -43,7 +43,7 @@ fn members_are_limited() {
 
 #[test]
 fn a_dead_member_makes_room_for_a_new_one() {
-    let mut world = World::new(3, Bug::None);
+    let mut world = World::new(3);
     world.timing.members_max = 3;
     (1..=3).for_each(|node| world.start(node));
     world.run(20_000);

@@ -5,8 +5,6 @@ mod failures;
 mod identity;
 mod joining;
 mod load;
-#[cfg(feature = "planted")]
-mod planted;
 mod splits;
 mod storms;
 
@@ -17,7 +15,6 @@ use core::net::{Ipv4Addr, SocketAddr};
 
 use crate::bytes::checksum;
 use crate::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming, Member};
-use crate::config::Bug;
 use crate::event::{Event, Liveness};
 use crate::ids::{ClusterId, NodeId};
 use crate::rng::{Chance, Seed};
@@ -52,7 +49,6 @@ struct World {
     seed: u64,
     chance: Chance,
     timing: GossipTiming,
-    bug: Bug,
     hosts: BTreeMap<u32, Host>,
     in_transit: BTreeMap<(Instant, u64), InTransit>,
     launched: u64,
@@ -68,13 +64,12 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, bug: Bug) -> Self {
+    fn new(seed: u64) -> Self {
         Self {
             now: Instant(0),
             seed,
             chance: Chance::new(Seed::from_number(seed), 99),
             timing: GossipTiming::default(),
-            bug,
             hosts: BTreeMap::new(),
             in_transit: BTreeMap::new(),
             launched: 0,
@@ -87,8 +82,8 @@ impl World {
     }
 
     /// A cluster of `count` nodes that joined through node 1.
-    fn cluster(seed: u64, bug: Bug, count: u32) -> Self {
-        let mut world = Self::new(seed, bug);
+    fn cluster(seed: u64, count: u32) -> Self {
+        let mut world = Self::new(seed);
         for node in 1..=count {
             world.start(node);
         }
@@ -103,7 +98,6 @@ impl World {
 
     fn start_as(&mut self, place: u32, mut config: ClusterConfig) {
         config.timing = self.timing.clone();
-        config.bug = self.bug;
         let seed = Seed::from_number(self.seed * 1_000 + u64::from(place) + self.now.0);
         let host = Host {
             cluster: Cluster::new(config, seed),
@@ -295,6 +289,5 @@ fn config(node: u32, seeds: &[u32]) -> ClusterConfig {
         seeds: seeds.iter().map(|&place| address(place)).collect(),
         incarnation: 100,
         timing: GossipTiming::default(),
-        bug: Bug::None,
     }
 }

@@ -6,7 +6,7 @@ use crate::swim::message::{Header, Message, Writer};
 
 #[test]
 fn a_split_cluster_merges_again() {
-    let mut world = World::cluster(1, Bug::None, 5);
+    let mut world = World::cluster(1, 5);
     world.split(&[1, 2], &[3, 4, 5]);
     world.run(60_000);
     assert!(world.agree_alive(&[1, 2]) && world.agree_alive(&[3, 4, 5]), "each side continues");
@@ -20,7 +20,7 @@ fn a_split_cluster_merges_again() {
 
 #[test]
 fn nodes_merge_after_all_links_were_cut() {
-    let mut world = World::new(2, Bug::None);
+    let mut world = World::new(2);
     for node in 1..=4 {
         world.start(node);
     }
@@ -35,8 +35,9 @@ fn nodes_merge_after_all_links_were_cut() {
 }
 
 /// An old update that a dead node is alive has no effect.
-pub(super) fn the_dead_stay_dead(bug: Bug) -> Result<(), &'static str> {
-    let mut world = World::cluster(3, bug, 3);
+#[test]
+fn old_updates_do_not_revive_dead_nodes() {
+    let mut world = World::cluster(3, 3);
     world.kill(2);
     world.run(20_000);
     assert!(world.all_see(2, Liveness::Dead), "the dead node is declared dead");
@@ -57,20 +58,12 @@ pub(super) fn the_dead_stay_dead(bug: Bug) -> Result<(), &'static str> {
     writer.finish(&mut bytes);
     world.host(1).inbox.push((address(3), bytes));
     world.run(100);
-    if world.went_backwards || !world.sees(1, 2, Liveness::Dead) {
-        return Err("an old update revived the dead node");
-    }
-    Ok(())
-}
-
-#[test]
-fn old_updates_do_not_revive_dead_nodes() {
-    the_dead_stay_dead(Bug::None).expect("dead nodes are remembered");
+    assert!(!world.went_backwards && world.sees(1, 2, Liveness::Dead), "the node stays dead");
 }
 
 #[test]
 fn all_nodes_forget_a_dead_member() {
-    let mut world = World::new(4, Bug::None);
+    let mut world = World::new(4);
     world.timing.forget_after = Span::millis(120_000);
     for node in 1..=4 {
         world.start(node);
@@ -97,7 +90,7 @@ fn all_nodes_forget_a_dead_member() {
 
 #[test]
 fn a_seed_added_later_is_contacted() {
-    let mut world = World::new(7, Bug::None);
+    let mut world = World::new(7);
     for node in [1, 2] {
         world.start_as(node, config(node, &[]));
     }

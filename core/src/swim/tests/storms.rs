@@ -7,7 +7,7 @@ const NODES: u32 = 5;
 #[test]
 fn all_nodes_agree_after_random_faults() {
     for seed in 0..12 {
-        let mut world = World::cluster(seed, Bug::None, NODES);
+        let mut world = World::cluster(seed, NODES);
         world.loss = [0, 100, 300][seed as usize % 3];
         let mut incarnation = 1_000;
         for _ in 0..25 {

@@ -19,7 +19,7 @@ impl WalRecovery {
             self.found_holes.push(Hole { segment: oldest, from: 0, to: u64::MAX });
         }
         // No later header lists the newest segment, so only the synced end shows its loss.
-        let newest = self.known_end().map(|end| end.segment);
+        let newest = self.synced_end.map(|end| end.segment);
         if let Some(segment) = newest.filter(|it| *it > self.last_header.0 && !there(*it)) {
             self.found_holes.push(Hole { segment, from: 0, to: u64::MAX });
         }

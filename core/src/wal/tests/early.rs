@@ -1,7 +1,7 @@
 //! Segments that are written while their predecessor is synced.
 
 use super::{Bench, Disk};
-use crate::config::{Bug, Fsync};
+use crate::config::Fsync;
 use crate::ids::Index;
 use crate::outputs::FileId;
 use crate::wal::Durable;
@@ -11,7 +11,7 @@ use crate::wal::Durable;
 fn with_an_early_segment() -> (Bench, u64) {
     let mut disk = Disk::default();
     disk.overlaps = true;
-    let mut bench = Bench::start_with(disk, 1_000, Bug::None, Fsync::Never);
+    let mut bench = Bench::start_with(disk, 1_000, Fsync::Never);
     bench.entry(1, 1, 1, b"first");
     bench.settle();
     let offset = bench.wal.end().offset;

@@ -15,7 +15,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::{Beginning, Durable, Identity, Outline, Recovered, Scans, Wal, WalRecovery};
-use crate::config::{Bug, Fsync};
+use crate::config::Fsync;
 use crate::ids::{ClusterId, EngineId, Index, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, FileId};
 use crate::time::{Instant, Span};
@@ -34,7 +34,6 @@ struct Bench {
     recovered: Recovered,
     batch: DiskBatch,
     segment_bytes: u64,
-    bug: Bug,
     fsync: Fsync,
     now: Instant,
     /// The files at the last recovery, and its scans.
@@ -43,22 +42,22 @@ struct Bench {
 
 impl Bench {
     /// Starts on the files of `disk`.
-    fn start(disk: Disk, segment_bytes: u64, bug: Bug) -> Self {
-        Self::start_with(disk, segment_bytes, bug, Fsync::Always)
+    fn start(disk: Disk, segment_bytes: u64) -> Self {
+        Self::start_with(disk, segment_bytes, Fsync::Always)
     }
 
-    fn start_with(disk: Disk, segment_bytes: u64, bug: Bug, fsync: Fsync) -> Self {
-        let (recovered, wal) = recover(&disk, segment_bytes, bug, fsync);
+    fn start_with(disk: Disk, segment_bytes: u64, fsync: Fsync) -> Self {
+        let (recovered, wal) = recover(&disk, segment_bytes, fsync);
         let (batch, now, read_before) = Default::default();
         let mut bench =
-            Self { disk, wal, recovered, batch, segment_bytes, bug, fsync, now, read_before };
+            Self { disk, wal, recovered, batch, segment_bytes, fsync, now, read_before };
         bench.flush();
         bench
     }
 
     /// Restarts the process.
     fn restart(&mut self) {
-        let (recovered, wal) = recover(&self.disk, self.segment_bytes, self.bug, self.fsync);
+        let (recovered, wal) = recover(&self.disk, self.segment_bytes, self.fsync);
         self.recovered = recovered;
         self.wal = wal;
         self.read_again();
@@ -99,7 +98,7 @@ impl Bench {
 
     fn read(&self, mode: impl FnOnce(WalRecovery) -> WalRecovery) -> WalRecovery {
         let listing = self.disk.listing();
-        let mut recovery = mode(WalRecovery::new(IDENTITY, self.segment_bytes, &listing, self.bug));
+        let mut recovery = mode(WalRecovery::new(IDENTITY, self.segment_bytes, &listing));
         while let Some(file) = recovery.wants() {
             recovery.feed(self.disk.read(file)).expect("the log belongs to this node");
         }
@@ -164,8 +163,8 @@ impl Bench {
     }
 }
 
-fn recover(disk: &Disk, segment_bytes: u64, bug: Bug, fsync: Fsync) -> (Recovered, Wal) {
-    let mut recovery = WalRecovery::new(IDENTITY, segment_bytes, &disk.listing(), bug);
+fn recover(disk: &Disk, segment_bytes: u64, fsync: Fsync) -> (Recovered, Wal) {
+    let mut recovery = WalRecovery::new(IDENTITY, segment_bytes, &disk.listing());
     while let Some(file) = recovery.wants() {
         recovery.feed(disk.read(file)).expect("the log belongs to this node");
     }

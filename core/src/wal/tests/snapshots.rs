@@ -1,7 +1,7 @@
 //! Large snapshots, and snapshots that replace damaged ones.
 
 use super::{Bench, Disk};
-use crate::config::{Bug, Fsync};
+use crate::config::Fsync;
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::wal::{Durable, KeptRoom, Needs};
@@ -15,7 +15,7 @@ fn snapshots(bench: &Bench) -> usize {
 
 #[test]
 fn a_repairing_snapshot_replaces_the_one_of_the_same_index() {
-    let mut bench = Bench::start(Disk::default(), 4_096, Bug::None);
+    let mut bench = Bench::start(Disk::default(), 4_096);
     bench.entry(1, 1, 1, b"a");
     bench.snapshot(1, 1, 1, b"wrong", false);
     bench.settle();
@@ -39,7 +39,7 @@ fn a_repairing_snapshot_replaces_the_one_of_the_same_index() {
 
 #[test]
 fn a_large_snapshot_waits_for_the_disk_but_entries_do_not() {
-    let mut bench = Bench::start(Disk::default(), 4_096, Bug::None);
+    let mut bench = Bench::start(Disk::default(), 4_096);
     bench.settle();
     bench.wal.begin_snapshot(PARTITION, Index(1), Term(1), false);
     let mut waits = 0;
@@ -71,7 +71,7 @@ fn a_large_snapshot_waits_for_the_disk_but_entries_do_not() {
 
 #[test]
 fn a_log_without_syncs_is_trimmed_too() {
-    let mut bench = Bench::start_with(Disk::default(), 256, Bug::None, Fsync::Never);
+    let mut bench = Bench::start_with(Disk::default(), 256, Fsync::Never);
     bench.wal.hard_state(PARTITION, Term(1), None);
     bench.settle();
     // The first segment is full before the first entry, so no partition needs it.
@@ -89,7 +89,7 @@ fn a_log_without_syncs_is_trimmed_too() {
 
 #[test]
 fn a_cleared_partition_begins_again_and_counts_as_damaged() {
-    let mut bench = Bench::start(Disk::default(), 4_096, Bug::None);
+    let mut bench = Bench::start(Disk::default(), 4_096);
     for index in 1..=3 {
         bench.entry(1, 5, index, b"old");
     }
@@ -108,7 +108,7 @@ fn a_cleared_partition_begins_again_and_counts_as_damaged() {
 
 #[test]
 fn a_snapshot_that_was_logged_twice_outlasts_the_deletion_of_its_replica() {
-    let mut bench = Bench::start(Disk::default(), 4_096, Bug::None);
+    let mut bench = Bench::start(Disk::default(), 4_096);
     bench.wal.reads.are_on = true;
     bench.entry(1, 1, 1, b"a");
     for _ in 0..2 {

@@ -4,7 +4,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{Bench, Disk, IDENTITY};
-use crate::config::Bug;
 use crate::event::Event;
 use crate::ids::{Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, FileId};
@@ -15,7 +14,7 @@ use crate::wal::{Durable, Identity, WalError, WalRecovery};
 const LARGE: u64 = 1 << 20;
 
 fn bench() -> Bench {
-    Bench::start(Disk::default(), LARGE, Bug::None)
+    Bench::start(Disk::default(), LARGE)
 }
 
 #[test]
@@ -112,7 +111,7 @@ fn a_raised_life_is_durable_and_marks_partitions_as_damaged() {
 
 #[test]
 fn a_snapshot_allows_old_segments_to_be_removed() {
-    let mut bench = Bench::start(Disk::default(), 256, Bug::None);
+    let mut bench = Bench::start(Disk::default(), 256);
     for index in 1..=40 {
         bench.entry(1, 1, index, &[7; 100]);
         bench.settle();
@@ -297,7 +296,7 @@ fn each_sync_covers_a_mark_of_the_sync_before_it() {
 
 #[test]
 fn a_segment_that_was_kept_for_a_follower_is_removed_unread() {
-    let mut bench = Bench::start(Disk::default(), 256, Bug::None);
+    let mut bench = Bench::start(Disk::default(), 256);
     for index in 1..=40 {
         bench.entry(1, 1, index, &[7; 100]);
         bench.settle();
@@ -311,7 +310,7 @@ fn a_segment_that_was_kept_for_a_follower_is_removed_unread() {
     }
     bench.settle();
     bench.disk.plant(kept, bytes);
-    let mut recovery = WalRecovery::new(IDENTITY, 256, &bench.disk.listing(), Bug::None);
+    let mut recovery = WalRecovery::new(IDENTITY, 256, &bench.disk.listing());
     while let Some(file) = recovery.wants() {
         assert_ne!(file, kept);
         recovery.feed(bench.disk.read(file)).unwrap();
@@ -500,7 +499,7 @@ fn a_log_of_another_node_is_rejected() {
     let mut bench = bench();
     bench.settle();
     let other = Identity { node: NodeId(2), ..IDENTITY };
-    let mut recovery = WalRecovery::new(other, LARGE, &bench.disk.listing(), Bug::None);
+    let mut recovery = WalRecovery::new(other, LARGE, &bench.disk.listing());
     let file = recovery.wants().expect("there is a segment");
     assert_eq!(recovery.feed(bench.disk.read(file)), Err(WalError::Foreign(IDENTITY)));
 }
@@ -514,8 +513,8 @@ fn a_log_of_another_version_is_rejected() {
     header.truncate((HEAD + body).next_multiple_of(ALIGN));
     let other = VERSION + 1;
     header[HEAD..HEAD + 2].copy_from_slice(&other.to_le_bytes());
-    seal(&mut header, body, Position { segment: 1, offset: 0 }, true);
-    let mut recovery = WalRecovery::new(IDENTITY, LARGE, &[(FileId::Segment(1), 96)], Bug::None);
+    seal(&mut header, body, Position { segment: 1, offset: 0 });
+    let mut recovery = WalRecovery::new(IDENTITY, LARGE, &[(FileId::Segment(1), 96)]);
     assert_eq!(recovery.feed(header.into()), Err(WalError::Version(other)));
 }
 
@@ -531,7 +530,7 @@ fn random_bytes_are_ignored_without_a_panic() {
         }
         let partition = PartitionId(1);
         disk.plant(FileId::Snapshot { partition, index: Index(1), second: false }, vec![3; 30]);
-        let mut bench = Bench::start(disk, LARGE, Bug::None);
+        let mut bench = Bench::start(disk, LARGE);
         bench.entry(1, 1, 1, b"goes on");
         bench.settle();
         bench.restart();

@@ -1,14 +1,12 @@
 //! Random writes, crashes and bit rot: promises are kept, and damage is reported.
 
-#[cfg(feature = "planted")]
-use super::std::panic::catch_unwind;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::model::Model;
 use super::{Bench, Disk};
-use crate::config::{Bug, Fsync};
+use crate::config::Fsync;
 use crate::event::Event;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::outputs::FileId;
@@ -28,13 +26,13 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, bug: Bug, fsync: Fsync) -> Self {
+    fn new(seed: u64, fsync: Fsync) -> Self {
         let mut chance = Chance::new(Seed::from_number(seed), 7);
         let segment_bytes = chance.between(1, 4) * chance.between(1, 2500);
         let mut disk = Disk::default();
         disk.overlaps = !seed.is_multiple_of(4);
         Self {
-            bench: Bench::start_with(disk, segment_bytes, bug, fsync),
+            bench: Bench::start_with(disk, segment_bytes, fsync),
             models: (1..=PARTITIONS).map(Model::new).collect(),
             chance,
             unique: 0,
@@ -141,9 +139,9 @@ impl World {
     }
 }
 
-fn crashes(seed: u64, bug: Bug) {
+fn crashes(seed: u64) {
     let fsync = [Fsync::Always, Fsync::Interval, Fsync::Never][seed as usize % 3];
-    let mut world = World::new(seed, bug, fsync);
+    let mut world = World::new(seed, fsync);
     for _ in 0..6 {
         world.work();
         world.crash();
@@ -151,8 +149,8 @@ fn crashes(seed: u64, bug: Bug) {
     }
 }
 
-fn rots(seed: u64, bug: Bug) {
-    let mut world = World::new(seed, bug, Fsync::Always);
+fn rots(seed: u64) {
+    let mut world = World::new(seed, Fsync::Always);
     for _ in 0..world.chance.up_to(2) {
         world.work();
         world.crash();
@@ -180,7 +178,7 @@ fn rots(seed: u64, bug: Bug) {
 /// Repeats damage and repair. Known damage is not reported again. Each life recovers the same state
 /// as the one before, even if more is readable by then.
 fn rots_again(seed: u64) {
-    let mut world = World::new(seed, Bug::None, Fsync::Always);
+    let mut world = World::new(seed, Fsync::Always);
     for _ in 0..world.chance.between(1, 3) {
         world.work();
         world.crash();
@@ -246,8 +244,8 @@ fn contents(bench: &Bench) -> Vec<String> {
 }
 
 /// Overwrites a synced record with another one of the same length, as a misdirected write does.
-fn misdirects(seed: u64, bug: Bug) {
-    let mut bench = Bench::start(Disk::default(), 1 << 20, bug);
+fn misdirects(seed: u64) {
+    let mut bench = Bench::start(Disk::default(), 1 << 20);
     bench.settle();
     let mut chance = Chance::new(Seed::from_number(seed), 8);
     let mut positions = Vec::new();
@@ -272,21 +270,21 @@ fn misdirects(seed: u64, bug: Bug) {
 #[test]
 fn a_misdirected_write_is_damage() {
     for seed in 0..20 {
-        misdirects(seed, Bug::None);
+        misdirects(seed);
     }
 }
 
 #[test]
 fn promises_survive_any_crash() {
     for seed in 0..5 * SEEDS {
-        crashes(seed, Bug::None);
+        crashes(seed);
     }
 }
 
 #[test]
 fn a_lost_sector_is_reported_and_destroys_no_vote() {
     for seed in 0..SEEDS {
-        rots(seed, Bug::None);
+        rots(seed);
     }
 }
 
@@ -294,50 +292,5 @@ fn a_lost_sector_is_reported_and_destroys_no_vote() {
 fn each_damage_is_reported_once() {
     for seed in 0..SEEDS {
         rots_again(seed);
-    }
-}
-
-#[cfg(feature = "planted")]
-mod planted {
-    use super::{Bug, SEEDS, catch_unwind, crashes, misdirects, rots};
-
-    fn is_found(bug: Bug, run: fn(u64, Bug)) {
-        let found = (0..SEEDS).any(|seed| catch_unwind(|| run(seed, bug)).is_err());
-        assert!(found, "{bug:?} was not found");
-    }
-
-    #[test]
-    fn finds_an_unwritten_term() {
-        is_found(Bug::TermNotDurable, crashes);
-    }
-
-    #[test]
-    fn finds_a_snapshot_logged_before_it_is_durable() {
-        is_found(Bug::SnapshotBeforeDurable, crashes);
-    }
-
-    #[test]
-    fn finds_an_unsynced_snapshot() {
-        is_found(Bug::SnapshotNotSynced, crashes);
-    }
-
-    #[test]
-    fn finds_an_unsynced_vote() {
-        is_found(Bug::VoteNotSynced, crashes);
-    }
-
-    #[test]
-    fn finds_a_reused_life() {
-        is_found(Bug::LifeReused, crashes);
-    }
-
-    #[test]
-    fn finds_records_accepted_at_any_position() {
-        is_found(Bug::ChecksumNotChained, misdirects);
-    }
-
-    #[test]
-    fn finds_damage_treated_as_a_torn_tail() {
-        is_found(Bug::DamageIsTorn, rots);
     }
 }

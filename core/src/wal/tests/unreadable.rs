@@ -2,7 +2,6 @@
 
 use super::stories::three_turns;
 use super::{Bench, Disk};
-use crate::config::Bug;
 use crate::ids::{PartitionId, Term};
 use crate::outputs::FileId;
 
@@ -10,7 +9,7 @@ use crate::outputs::FileId;
 fn a_lost_or_unreadable_segment_is_damage() {
     for lose in [false, true] {
         for victim in [0, 1, 2] {
-            let mut bench = Bench::start(Disk::default(), 256, Bug::None);
+            let mut bench = Bench::start(Disk::default(), 256);
             bench.wal.hard_state(PartitionId(1), Term(5), None);
             for index in 1..=12 {
                 bench.entry(1, 1, index, &[7; 100]);
@@ -36,21 +35,14 @@ fn a_lost_or_unreadable_segment_is_damage() {
     }
 }
 
-/// The end of a log that was written and synced, but whose last bytes cannot be read.
-fn with_unreadable_end(bug: Bug) -> Bench {
+#[test]
+fn an_unreadable_end_is_damage_and_everything_before_it_stays() {
     let (mut bench, _) = three_turns();
-    bench.bug = bug;
     let start = bench.wal.written;
     bench.entry(1, 1, 4, &[4; 600]);
     bench.settle();
     bench.disk.break_end(FileId::Segment(1), start + 100);
     bench.restart();
-    bench
-}
-
-#[test]
-fn an_unreadable_end_is_damage_and_everything_before_it_stays() {
-    let mut bench = with_unreadable_end(Bug::None);
     assert!(bench.is_damaged(1));
     assert_eq!(bench.indexes(1), [1, 2, 3]);
     // This life continues without the end, so it stays out although it is readable again.
@@ -61,5 +53,4 @@ fn an_unreadable_end_is_damage_and_everything_before_it_stays() {
     bench.restart();
     assert!(!bench.is_damaged(1));
     assert_eq!(bench.indexes(1), [1, 2, 3]);
-    assert!(!with_unreadable_end(Bug::UnreadableIsTorn).is_damaged(1));
 }

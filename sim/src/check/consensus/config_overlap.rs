@@ -5,7 +5,7 @@
 //! Ongaro's thesis, sections 4.2.1 and 4.3. The check tries all sets of nodes, so it knows nothing
 //! of joint consensus.
 //!
-//! Finds: `NoJointConfig`, and most other bugs of moves in `planted/moves.rs`.
+//! Finds: `NoJointConfig`, and most other bugs of moves.
 
 use driftless_core::{NodeId, Role};
 

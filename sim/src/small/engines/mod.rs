@@ -6,7 +6,7 @@ mod host;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use driftless_core::config::{EngineConfig, Flaw};
+use driftless_core::config::EngineConfig;
 use driftless_core::engine::describe_frames;
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
@@ -39,7 +39,6 @@ pub(super) struct Engines {
     pub(super) crashes: [u32; NODES],
     hosts: [Host; NODES],
     config: EngineConfig,
-    flaw: Flaw,
     placement: Arc<Placement>,
     ring: Ring,
     seed: u64,
@@ -72,7 +71,6 @@ impl Engines {
     /// Founds a cluster. It has run for a while, so it has leaders and the newest feature level.
     pub(super) fn found(
         config: EngineConfig,
-        flaw: Flaw,
         eventual: KeyspaceSet,
         seed: u64,
     ) -> Result<Self, crate::run::Finding> {
@@ -86,7 +84,6 @@ impl Engines {
             crashes: [0; NODES],
             hosts: Default::default(),
             config,
-            flaw,
             ring: Ring::found(&placement, founders, Settings::default()).with_eventual(eventual),
             placement,
             seed,
@@ -247,8 +244,7 @@ impl Engines {
             recovery.feed(files[&file].as_slice()).expect("the files are its own");
         }
         self.out.clear();
-        let mut engine = recovery.finish(now, &mut self.out).expect("the files are intact");
-        engine.plant(self.flaw);
+        let engine = recovery.finish(now, &mut self.out).expect("the files are intact");
         self.hosts[at].engine = Some(engine);
         self.carry_out(at);
         self.turn(at, |turn| turn.levels(&[0, 1, 2].map(|at| (id(at), Level::SPOKEN))));

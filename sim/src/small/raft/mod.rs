@@ -9,7 +9,6 @@ use driftless_core::raft_harness::{Node, Sent, describe};
 use driftless_core::rng::Chance;
 use driftless_core::{ClusterId, Epoch, Instant, NodeId, Span};
 
-use super::Planted;
 use super::adversary::{Action, Verdict, World, demand, one_of};
 use super::network::{Message, Network};
 use super::trace::{note, quietly};
@@ -42,21 +41,18 @@ impl World for RaftWorld {
     const STEPS: usize = 1_000;
     const ACTIONS: &'static [Action<Self>] = actions::ALL;
 
-    fn new(chance: &mut Chance, planted: Planted) -> Result<Self, Finding> {
+    fn new(chance: &mut Chance) -> Result<Self, Finding> {
         let count = one_of(chance, &[2, 3, 3, 3, 3, 4, 5]);
         let voters: Vec<NodeId> = (0..count).map(id).collect();
         let append_bytes = one_of(chance, &[1, 40, 1 << 20]);
         let in_flight_bytes = one_of(chance, &[60, 1 << 20]);
         let node = |id: &NodeId| {
             let mut config = EngineConfig::new(ClusterId(1), *id);
-            config.bug = planted.bug;
             config.limits.append_bytes = append_bytes;
             config.limits.in_flight_bytes = in_flight_bytes;
             config.timing.drift_ppm = DRIFT * 10_000;
             config.timing.lease = Span::millis(one_of(chance, &[0, 50, 400, 400]));
-            let mut node = Node::new(config, &voters, chance.bits() >> 1);
-            node.plant(planted.flaw);
-            node
+            Node::new(config, &voters, chance.bits() >> 1)
         };
         let mut world = Self {
             nodes: voters.iter().map(node).collect(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use driftless_core::ring::Ring;
 use driftless_core::{FileId, Index, PartitionId};
 
-use crate::check::planted::RECOVERED_STAYS;
+use crate::check::names::RECOVERED_STAYS;
 use crate::check::{Checkers, Setup};
 use crate::disk::Damage;
 use crate::machines::chances::Indices as _;

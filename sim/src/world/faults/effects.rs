@@ -42,8 +42,8 @@ pub(crate) enum Effect {
     DropKind,
     /// A process is paused.
     Paused(usize),
-    /// A machine is suspended, since this time.
-    Suspended(usize, Time),
+    /// A machine is suspended.
+    Suspended(usize),
     /// Each turn takes long.
     SlowCpu(usize),
     /// Syncs take long.
@@ -131,8 +131,7 @@ impl World {
     fn undo(&mut self, effect: &Effect) {
         match *effect {
             Effect::DropKind => self.machines.drop_kind = DropKind::Off,
-            Effect::Paused(node) => self.resume(node),
-            Effect::Suspended(node, since) => context!(self).resume_machine(node, since),
+            Effect::Paused(node) | Effect::Suspended(node) => self.resume(node),
             Effect::SlowCpu(node) => self.machines.nodes[node].turn_cost = self.options.turn_cost,
             Effect::SlowDisk(node) => self.machines.nodes[node].disk_faults.slowness = 1,
             Effect::SlowSyncs(node) => self.machines.nodes[node].disk_faults.shortest_sync = 0,
@@ -193,7 +192,7 @@ impl World {
         if self.machines.nodes[node].runs() {
             tell!(self, Party::node(node), Kind::Harm, "is suspended");
             self.pause(node);
-            self.begin(Effect::Suspended(node, self.machines.now), span);
+            self.begin(Effect::Suspended(node), span);
         }
     }
 }

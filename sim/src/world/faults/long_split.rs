@@ -5,7 +5,7 @@ use driftless_core::ring::{Migration, NodeRole, State};
 use driftless_core::{Engine, NodeId, PartitionId};
 
 use crate::check::eventual::KEPT;
-use crate::check::planted::AVAILABLE;
+use crate::check::names::AVAILABLE;
 use crate::coverage::Situation;
 use crate::excuse::Excuse;
 use crate::network::Links;

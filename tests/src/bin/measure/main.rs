@@ -239,7 +239,7 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<(), Failure> {
     if command.measures() {
-        refuse_planted_bugs()?;
+        refuse_test_build()?;
     }
     match command {
         Command::Routine(arguments) => routine::run(&arguments),
@@ -295,12 +295,12 @@ fn run(command: Command) -> Result<(), Failure> {
     }
 }
 
-/// No node turns a planted bug on, but their checks cost time and memory.
-fn refuse_planted_bugs() -> Result<(), Failure> {
+/// The simulator's probes in such a build cost time and memory.
+fn refuse_test_build() -> Result<(), Failure> {
     let version = std::process::Command::new(binary()).arg("--version").output()?.stdout;
-    if String::from_utf8_lossy(&version).contains("planted bugs") {
+    if String::from_utf8_lossy(&version).contains("test build") {
         let advice = "measure with `cargo run --release -p driftless-tests`";
-        return Err(format!("{} has planted bugs compiled in: {advice}", binary().display()).into());
+        return Err(format!("{} is a test build: {advice}", binary().display()).into());
     }
     Ok(())
 }

@@ -134,7 +134,7 @@ fn makes_no_request(browser: &Browser) {
 fn a_violation(browser: &Browser, pictures: &Path) {
     let mut trace = Trace::detailed();
     trace.dump_state_at(u64::MAX);
-    let (report, trace) = replay_traced(STORY, None, trace).expect("the story can be played");
+    let (report, trace) = replay_traced(STORY, trace).expect("the story can be played");
     let failure = report.failed.expect("its last line fails");
     let at = trace.records().last().expect("it has records").at;
     let at = Duration::from_nanos(at).as_secs_f64() * 1e3;

@@ -17,21 +17,20 @@ fn number_after(words: &str, text: &str) -> usize {
     rest.split_whitespace().next().and_then(|it| it.parse().ok()).expect("a number follows")
 }
 
-/// Clients put more than the memory of a node into transactions, which its books miss.
+/// Busy clients would need more than the memory of a node, and its books miss that.
 fn survives_wrong_books(flag: &str) {
     let forgetful = Path::new(env!("CARGO_BIN_EXE_forgetful"));
     let program = limited(forgetful, flag, &format!("forgetful{flag}"));
     let cluster = Cluster::start_program(&program, 1, &["--fsync", "never"]);
     serves(&cluster, 0);
     let mut modest = Client::to(cluster.address(0));
-    let commands = encoded(&["SET", "k", &"x".repeat(10_000)]).repeat(200);
+    let commands = encoded(&["EXISTS", &"x".repeat(10_000)]).repeat(200);
     let mut hoarders = Vec::new();
-    for count in 1..=(CAP + CAP / 4) / commands.len() {
+    for count in 1..=(CAP + CAP / 2) / commands.len() {
         let mut hoarder = Client::to(cluster.address(0));
         // The node may close it at any time.
-        _ = hoarder.stream.write_all(&[&encoded(&["MULTI"]), &commands[..]].concat());
-        let wanted = "+OK\r\n".len() + 200 * "+QUEUED\r\n".len();
-        _ = hoarder.stream.read_exact(&mut vec![0; wanted]);
+        _ = hoarder.stream.write_all(&commands);
+        _ = hoarder.stream.read_exact(&mut [0; 200 * ":0\r\n".len()]);
         hoarders.push(hoarder);
         assert_eq!(modest.call(&["INCR", "n"]), Answer::Integer(count.try_into().unwrap()));
     }

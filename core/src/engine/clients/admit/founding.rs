@@ -4,7 +4,6 @@
 use core::fmt;
 
 use crate::command::Scope;
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::eventual::is_founded;
@@ -38,8 +37,7 @@ impl Founding {
         );
         // Only the founded ring tells whether this level still needs an upgrade.
         let needs_level = command.spec.level >= Level::RELEASE_0_7;
-        let needs_nothing = needs_no_data && !needs_level;
-        if planted!(needs_nothing, context.flaw, WatchBeforeFounding => true) {
+        if needs_no_data && !needs_level {
             return Ok(());
         }
         let now = context.now.mono;

@@ -8,7 +8,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::command::connection::Connection;
 use crate::command::{self, Ceiling, Growth, Scope, Spec};
-use crate::config::planted;
 use crate::context::{Context, Shortage, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::memory::refuses_read;
@@ -171,7 +170,6 @@ fn holders(
         }
     };
     match connection.transaction.as_ref().filter(|transaction| transaction.open) {
-        Some(_) if planted!(FullNodeTakesTransactions, context.flaw) => {}
         Some(transaction) if spec.scope == Scope::Exec => transaction.collected.each(&mut add),
         Some(transaction) => add(spec, transaction.keyspace, args),
         None => add(spec, connection.keyspace, args),

@@ -10,7 +10,6 @@ use crate::budget::permits::{Purpose, Step};
 use crate::command::connection::Connection;
 use crate::command::spec::flag::DENYOOM;
 use crate::command::{self, Scope, Spec};
-use crate::config::planted;
 use crate::context::{Context, Shortage};
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
@@ -35,8 +34,7 @@ fn take_permit(command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
     let bytes = command.args.extent() + transaction.map_or(0, |it| it.bytes());
     // The share of a lone engine is that of its node.
     let only_rests = command.queues && context.config.engines == 1;
-    let needs_no_turn = bytes <= context.large_item() || only_rests;
-    if planted!(needs_no_turn, context.flaw, LargeCommandsGoTogether => true) {
+    if bytes <= context.large_item() || only_rests {
         return Ok(());
     }
     // With its permit, it could keep out the large replies that it has to follow.

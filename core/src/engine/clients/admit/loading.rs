@@ -9,7 +9,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::migration::changes_data;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
@@ -145,8 +144,7 @@ fn judge(
         return Ok(());
     }
     let connection = &context.sessions.client(client).expect("it has just asked").connection;
-    let writes = changes_data((spec, args), connection, partitions, context);
-    if !planted!(writes, context.flaw, WritePassesIndexLoad => false) {
+    if !changes_data((spec, args), connection, partitions, context) {
         return Ok(());
     }
     let waits = now.since(*since) < context.config.timing.patience;

@@ -6,7 +6,6 @@
 use crate::command::connection::Connection;
 use crate::command::spec::flag::{ADMIN, WRITE};
 use crate::command::{Scope, Spec};
-use crate::config::planted;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::route::router::Router;
@@ -65,9 +64,6 @@ impl OtherWriters {
         let (_, until) =
             *self.wait.get_or_insert((epoch, now.plus(context.config.timing.patience)));
         self.is_due = now >= self.report_at;
-        if planted!(WritePassesMarker, context.flaw) {
-            return Ok(());
-        }
         Err(if now < until { Stop::Wait } else { Stop::Refuse(Bar::Unrecorded) })
     }
 
@@ -112,8 +108,7 @@ pub(super) fn changes_data(
             spec.has(WRITE) && !spec.has(ADMIN)
         }
     };
-    let is_no_exec = spec.scope != Scope::Exec;
-    if planted!(is_no_exec, context.flaw, QueuedWritePassesGuard => true) {
+    if spec.scope != Scope::Exec {
         return changes(spec, args);
     }
     let mut found = false;

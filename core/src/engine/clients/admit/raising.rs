@@ -108,7 +108,7 @@ impl Raising {
             // A transaction refuses it, so it must have no effect.
             return Ok(());
         }
-        let obstacle = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
+        let obstacle = match (Rise::for_command(level, spec, connection), obstacle) {
             (None, _) => Obstacle::NotUpgraded,
             (_, Some(obstacle)) => obstacle,
             _ if stuck && !is_founded(context.ring) => {

@@ -8,7 +8,6 @@ use alloc::string::String;
 
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Spec};
-use crate::config::{Flaw, planted};
 pub(super) use crate::event::Rise;
 use crate::ring::Level;
 
@@ -22,17 +21,11 @@ impl Rise {
     }
 
     /// A command needs a level. `None` if it has to wait for an operator.
-    pub(super) fn for_command(
-        level: Level,
-        spec: &Spec,
-        sender: &Connection,
-        flaw: Flaw,
-    ) -> Option<Self> {
+    pub(super) fn for_command(level: Level, spec: &Spec, sender: &Connection) -> Option<Self> {
         (level <= Level::LAST_ON_USE || spec.id == UPGRADE).then(|| {
             let name = spec.name.to_ascii_uppercase().replace('|', " ");
             let user = String::from_utf8_lossy(sender.user());
             let cause = format!("{name} from user {user} at {}", sender.address_or_unknown());
-            let level = planted!(level, flaw, UseFinishesUpgrade => Level::SPOKEN);
             Self { level, cause: cause.into() }
         })
     }

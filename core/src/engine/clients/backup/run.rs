@@ -10,7 +10,7 @@ use alloc::string::String;
 use super::incoming::Page;
 use super::is_all_eventual;
 use super::part::{Part, Stage};
-use crate::config::{EngineConfig, Size, planted};
+use crate::config::{EngineConfig, Size};
 use crate::context::Context;
 use crate::context::window::{self, Window};
 use crate::engine::partitions::Partitions;
@@ -60,8 +60,7 @@ impl Run {
     }
 
     fn attempt(extent: Extent, tries_until: Instant, context: &mut Context<'_>) -> Self {
-        let skips = planted!(BackupSkipsEventual, context.flaw) && extent == Extent::All;
-        let eventual = context.ring.eventual_partitioning().filter(|_| !skips);
+        let eventual = context.ring.eventual_partitioning();
         let ids = (extent == Extent::All)
             .then_some(context.partitioning)
             .into_iter()
@@ -152,14 +151,12 @@ impl Run {
         self.failure.take().map_or(Ok(()), Err)?;
         let now = context.now.mono;
         let least = self.parts.iter().map(Part::stage).min();
-        let all_held =
-            planted!(least == Some(Stage::Held), context.config.bug, ReleasedOneByOne => true);
         self.has_moment |= least >= Some(Stage::Readable);
         for part in &mut self.parts {
             if least == Some(Stage::Ready) {
                 part.go(Stage::Ready, Stage::Holding, now);
             }
-            if all_held {
+            if least == Some(Stage::Held) {
                 part.go(Stage::Held, Stage::Releasing, now);
             }
         }

@@ -10,7 +10,6 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::message::{self, Message};
 use crate::ring::Level;
@@ -40,8 +39,7 @@ impl Crowding {
     ) {
         let room = &context.sessions.room;
         let now = context.now.mono;
-        let is_small = bytes <= share / 2;
-        if planted!(is_small, context.flaw, LeaderKeepsAllCopies => true) {
+        if bytes <= share / 2 {
             self.bar = None;
         } else if self.ask_at <= now && context.ring.level() >= Level::RELEASE_0_4 {
             // Modest clients stay as long as the whole share has room for their copies.

@@ -23,7 +23,6 @@ use core::cmp::Reverse;
 
 use crate::budget::Holder;
 use crate::command::{self, Ceiling, Scope, Spec, can_run_later};
-use crate::config::{Flaw, planted};
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
 use crate::context::{Context, writes};
 use crate::engine::clients::memory::crowding::Crowding;
@@ -37,7 +36,7 @@ use crate::replica::Replica;
 use crate::resp::Args;
 use crate::ring::Level;
 use crate::room::Lack;
-use crate::session::{COMMAND_BYTES, Client, ClientShare, Holding, Kind, NAME_BYTES};
+use crate::session::{COMMAND_BYTES, ClientShare, Holding, Kind, NAME_BYTES};
 use crate::time::{Instant, Span};
 
 /// The holders that draw on the share.
@@ -188,18 +187,13 @@ impl Clients {
         for (_, client) in context.sessions.iter_mut() {
             queued += client.connection.transaction.as_ref().map_or(0, |it| it.memory());
             let mut own = client.holding(&context.out.replies);
-            if !counts_commands(context.flaw) {
-                own.commands = 0;
-            }
             own.commands += client.tidy();
             spared +=
                 if client.connection.no_evict { own.total() + client.shared_bytes() } else { 0 };
             held.add(own);
             fixed += if client.connection.within { TRANSLATED_BYTES } else { CONNECTION_BYTES };
         }
-        if !planted!(SharedMessagesNotCounted, context.flaw) {
-            held.output += context.sessions.channels.shared.bytes();
-        }
+        held.output += context.sessions.channels.shared.bytes();
         let audience = context.sessions.channels.audience.memory();
         let mut kept = context.sessions.room.portion();
         let mut for_others = audience.remote;
@@ -251,12 +245,6 @@ impl Clients {
         self.memory.counted_at = now;
         self.memory.due = (now.plus(COUNT_EVERY), mark);
     }
-}
-
-/// What a client holds by the books.
-pub(super) fn holding(client: &Client, context: &Context<'_>) -> Holding {
-    let own = client.holding(&context.out.replies);
-    Holding { commands: own.commands * usize::from(counts_commands(context.flaw)), ..own }
 }
 
 /// Leaves the largest incomplete reply out of a full share: it is the item that may exceed that.
@@ -319,10 +307,6 @@ pub(super) fn refuses_read(spec: &Spec, args: &Args<'_>, context: &Context<'_>) 
         && is_node_full(context)
 }
 
-fn counts_commands(flaw: Flaw) -> bool {
-    planted!(true, flaw, TransactionsNotCounted => false)
-}
-
 impl Memory {
     /// The heap has changed, so the end of this turn counts again.
     pub(in crate::engine) fn count_soon(&mut self) {
@@ -344,7 +328,7 @@ impl Memory {
             room.is_full() && is_unbounded(spec, args)
                 || lacks_heap(spec, args, context) && !refuses_read(spec, args, context)
         });
-        let own = holding(client, context);
+        let own = client.holding(&context.out.replies);
         let holds = if frees { own.unread } else { own.total() };
         let bytes = args.bytes_len() + args.len() * NAME_BYTES;
         let is_stuck = || spec.is_some_and(|spec| would_wait_in_vain(spec, bytes, context));
@@ -409,7 +393,7 @@ impl Memory {
         let mut theirs = context.sessions.channels.shared.bytes();
         let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable
             .map(|(id, it)| {
-                let own = holding(it, context).total();
+                let own = it.holding(&context.out.replies).total();
                 let bytes = own + it.shared_bytes();
                 theirs += own;
                 (it.connection.no_evict || bytes <= small, Reverse(bytes), id)

@@ -10,7 +10,6 @@ use core::cmp::Reverse;
 
 use crate::budget::Holder;
 use crate::context::Context;
-use crate::engine::clients::memory::holding;
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
@@ -94,6 +93,6 @@ impl Suspects {
 
 /// The weight of a client by its recent commands, and by all.
 fn weights(client: &Client, context: &Context<'_>) -> [usize; 2] {
-    let held = holding(client, context).total();
+    let held = client.holding(&context.out.replies).total();
     [client.recent_traffic(), client.traffic()].map(|traffic| held.saturating_add(traffic))
 }

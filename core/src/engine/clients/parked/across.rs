@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 
 use crate::command::Merge;
 use crate::command::{self, Collected, EXEC, Pass, ReadAcross, Scope, Spec, each_reply, is_flush};
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::admit::eventual::FLUSHALL;
@@ -99,8 +98,7 @@ pub(in crate::engine::clients) fn crosses(asked: &Asked<'_>, context: &Context<'
     }
     if is_flush(spec) {
         // Otherwise it could fall between the pieces of any client's transaction.
-        let is_unlimited = has_no_limits(context.ring);
-        return planted!(is_unlimited, context.flaw, FlushSplitsTransactions => false);
+        return has_no_limits(context.ring);
     }
     partition_of(spec, args, keyspace, context.partitioning).is_err()
         && command::may_cross(spec, args, context.ring.level())
@@ -182,9 +180,6 @@ impl Submitter {
             let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
             for id in written {
                 client.written.add(id);
-                if planted!(WaitMissesParticipants, context.flaw) {
-                    break;
-                }
             }
         }
         let watched_under = (commands.watched() > 0).then_some(first);
@@ -336,7 +331,7 @@ impl Submission {
         let most = most.min(context.sessions.room.portion());
         if self.read.is_none() && self.attempts > 0 {
             let args = buffer.decode(&self.words).expect("it was encoded here");
-            self.read = ReadAcross::new((&args, proto), (ring, context.flaw), most).map(Box::new);
+            self.read = ReadAcross::new((&args, proto), ring, most).map(Box::new);
             self.attempts = if self.read.is_some() { self.attempts - 1 } else { 0 };
         }
         let Some(read) = &self.read else {

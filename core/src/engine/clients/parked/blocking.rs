@@ -22,7 +22,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::{self, Scope, put_back, timeout};
-use crate::config::planted;
 use crate::context::{Context, writes};
 use crate::engine::clients::parked::Parts;
 use crate::engine::clients::parked::across;
@@ -211,7 +210,7 @@ impl Blocked {
             ranks: Vec::new(),
             until,
             unblocked: false,
-            may_end: planted!(NilWithoutLook, context.flaw),
+            may_end: false,
             is_last_try: false,
             puts_back: false,
             runs_first,
@@ -336,9 +335,6 @@ impl Blocked {
                 wait.run(number, router, partitions, context);
                 self.withdraw(number, partitions, context);
                 self.set(number, State::Running, None);
-                if over && planted!(TimeOverWhileTaking, context.config.bug) {
-                    self.answer(number, put_nothing, context);
-                }
             }
             State::Behind | State::Running | State::Looking { .. } => {}
         }
@@ -456,9 +452,6 @@ impl Blocked {
             }
             Some(_) if is_refused && wait.puts_back => {
                 self.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
-            }
-            Some(_) if planted!(TakenForNobody, context.config.bug) => {
-                self.remove(number);
             }
             Some(value) => self.put_back(number, value, now),
         }

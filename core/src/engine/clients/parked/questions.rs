@@ -12,7 +12,6 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::hint::cold_path;
 
-use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{NodeId, PartitionId};
@@ -157,13 +156,11 @@ impl Questions {
         partition: PartitionId,
         number: u64,
         [sent, received, answered]: [u64; 3],
-        bug: Bug,
     ) {
         let series = self.series.get(&partition).filter(|series| series.number == number);
         let Some(series) = series else { return };
         // The answers that the leader has sent before are here.
-        let lost = sent != received || answered != series.answered;
-        if planted!(lost, bug, LostQuestionUnnoticed => false) {
+        if sent != received || answered != series.answered {
             self.lost.insert(partition);
         } else if series.open.is_empty() && series.sent == sent {
             self.series.remove(&partition);
@@ -193,7 +190,7 @@ mod tests {
 
     /// Takes the numbers of the leader. Returns the commands whose questions are asked again.
     fn compare(questions: &mut Questions, series: u64, numbers: [u64; 3]) -> BTreeSet<u64> {
-        questions.compared(PARTITION, series, numbers, Bug::None);
+        questions.compared(PARTITION, series, numbers);
         questions.begin_again(|_| LEADER)
     }
 

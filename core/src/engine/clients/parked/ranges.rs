@@ -12,7 +12,6 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{KEYRANGE_STEP, Merge, RangeQuery, each_reply};
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::reshard::Resharding;
@@ -205,9 +204,6 @@ impl Scan {
             let cursor = self.cursors.pop_front().expect("each step has a cursor");
             let next = self.query.take_step(reply).expect("a step replies with a cursor and names");
             self.cursors.extend(next.map(|place| Cursor { place, ..cursor }));
-        }
-        if planted!(RangeEndsAtFullPage, context.flaw) && self.query.is_full() {
-            self.cursors.clear();
         }
         // A page that is too large ends the query, and becomes an error.
         let most = context.config.limits.result_bytes;

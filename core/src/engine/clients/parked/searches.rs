@@ -236,7 +236,7 @@ impl Search {
         let writes = self.inquiry.writes_keys();
         let may_use = |prefixes: &[&[u8]]| may_use(asked, prefixes, writes, users, context);
         let next =
-            self.inquiry.take(each_reply(replies).collect(), &asked.args, may_use, context.flaw);
+            self.inquiry.take(&each_reply(replies).collect::<Vec<_>>(), &asked.args, may_use);
         next.unwrap_or_else(|Malformed| Next::Failed(MALFORMED.to_vec()))
     }
 

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::parse_integer;
-use crate::config::planted;
 use crate::context::Context;
 use crate::dots::Dot;
 use crate::engine::clients::Asked;
@@ -335,9 +334,6 @@ impl Waits {
         partition: PartitionId,
         context: &Context<'_>,
     ) {
-        if planted!(RefusedWaitAsksLate, context.flaw) {
-            return;
-        }
         let soon = context.now.mono.plus(context.config.timing.retry_pause());
         let wait = self.counting.iter_mut().filter(|wait| wait.asks_with(ticket));
         for written in wait.flat_map(|it| &mut it.written).filter(|it| it.partition == partition) {
@@ -356,8 +352,7 @@ impl Waits {
         context: &mut Context<'_>,
     ) {
         for lost in context.sessions.unconfirmed.settle(id, asked, kept) {
-            let is_open = context.sessions.is_open(lost);
-            if planted!(is_open, context.flaw, LostLocalWriteCounted => false) {
+            if context.sessions.is_open(lost) {
                 let client = context.sessions.client_mut(lost.client).expect("it is connected");
                 client.has_lost_writer = true;
                 self.end(lost.client, false, context);
@@ -518,8 +513,7 @@ impl Wait {
     /// Asks the leaders that have not counted enough replicas. Returns when to ask again.
     fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let now = context.now.mono;
-        let needs_sync = planted!(self.aof.is_some(), context.flaw, WaitAofSkipsSync => false);
-        let part = if needs_sync { Question::SYNCED_PART } else { self.ticket.part };
+        let part = if self.aof.is_some() { Question::SYNCED_PART } else { self.ticket.part };
         let ticket = Ticket { part, ..self.ticket };
         let wanted = self.wanted;
         // Earlier writes of the client may not have reached their leader yet, or may still be lost.

@@ -12,7 +12,6 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::{Party, Update};
-use crate::config::planted;
 use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::ids::{EngineId, Life, NodeId};
@@ -63,8 +62,7 @@ impl AudienceReports {
             }
             stays
         });
-        let has_sent = self.sent > 0;
-        if planted!(has_sent, context.flaw, LostAudienceUnnoticed => false) {
+        if self.sent > 0 {
             self.send_to_all(self.sent, Update::NOTHING, context);
         }
     }

@@ -6,7 +6,6 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::{ChannelKind, Merge, Scope, is_of_events, put_subscription};
-use crate::config::planted;
 use crate::context::{Context, Origin, Request};
 use crate::engine::clients::route::router;
 use crate::engine::clients::route::router::refuses_copies;
@@ -78,8 +77,7 @@ impl Clients {
             return context.reply_bytes(ticket, &bytes);
         }
         // A subscription has ended here, whether or not its leader learns of that.
-        let may_fail = planted!(joins, context.flaw, UnsubscribeNeedsLeader => true);
-        let merge = if may_fail { Merge::First } else { Merge::AnyOk };
+        let merge = if joins { Merge::First } else { Merge::AnyOk };
         context.sessions.split(ticket, merge, proto, 1 + counts.len(), Vec::new());
         context.reply_bytes(ticket, &bytes);
         self.tell_partitions(ticket, kind, counts, partitions, context);
@@ -183,7 +181,7 @@ pub(in crate::engine::clients) fn count_subscribers(
         let sum = listeners.engines.set(kind, name, engine, u32::from_le_bytes(count));
         sums.push((sum.to_le_bytes(), name));
     }
-    let number = listeners.number(context.life, context.flaw).to_le_bytes();
+    let number = listeners.number(context.life).to_le_bytes();
     let mut words: Vec<&[u8]> = alloc::vec![request.spec.name.as_bytes(), &number];
     words.extend(sums.iter().flat_map(|(sum, name)| [sum.as_slice(), name]));
     let mut buffer = ArgsBuffer::default();
@@ -197,9 +195,6 @@ pub(in crate::engine::clients) fn close_unentitled(
     context: &mut Context<'_>,
     users: &crate::command::access::Users,
 ) {
-    if planted!(RightsOfLogin, context.config.bug) {
-        return;
-    }
     for (_, client) in context.sessions.iter_mut() {
         let connection = &client.connection;
         let account = connection.account.as_ref().unwrap_or_else(|| users.default_account());

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::Import;
-use crate::config::{Bug, Size, planted};
+use crate::config::Size;
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::raising::Raising;
@@ -81,7 +81,6 @@ impl Copier {
         let to = context.ring.reshard()?.to;
         // Under another list of prefixes, a key may go to any partition.
         let keeps_slots = from.colocation() == to.colocation();
-        let keeps_slots = planted!(keeps_slots, context.flaw, ColocatedKeysNotCopied => true);
         let (first, last) = if keeps_slots { from.slots_of(source) } else { (0, SLOTS - 1) };
         let by_slots =
             (to.partition_of_slot(first).0..=to.partition_of_slot(last).0).map(PartitionId);
@@ -128,9 +127,8 @@ impl Copier {
     }
 
     /// Whether the next phase may begin.
-    pub(super) fn is_ready(&self, reshard: &Reshard, bug: Bug) -> bool {
+    pub(super) fn is_ready(&self, reshard: &Reshard) -> bool {
         match reshard.phase {
-            Phase::Copying if planted!(PauseRepeated, bug) => self.caught_up.is_some(),
             Phase::Copying => self.caught_up == Some(reshard.since),
             Phase::Pausing => false,
             Phase::Sealing => self.completed == Some(reshard.since) && self.has_all_answers(),
@@ -270,7 +268,7 @@ impl Copier {
         let seal = self.open_seal(replica, context);
         let since = seal.map(|(since, _)| since);
         let was_last = self.pass.seal.map(|(since, _)| since) == since && !self.is_mistimed;
-        if seal.is_some() && planted!(was_last, context.config.bug, LastPassSkipped => true) {
+        if seal.is_some() && was_last {
             // The new logs catch up with this time. Later answers have shown that they are near.
             let seal = self.pass.seal.filter(|_| was_last && shifts_times(context)).or(seal);
             for (id, stream) in &mut self.streams {
@@ -282,8 +280,7 @@ impl Copier {
                         stream.add_scripts(&replica.base.store);
                     }
                     replica.base.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
-                    let knows_indexes = context.ring.level() >= Level::RELEASE_0_7;
-                    if planted!(knows_indexes, context.flaw, DroppedIndexResharded => false) {
+                    if context.ring.level() >= Level::RELEASE_0_7 {
                         replica.base.store.export(INDEXES, 0, usize::MAX, &mut last.records);
                     }
                     if replica.base.store.get(CLOSED).is_some() {
@@ -322,9 +319,6 @@ impl Copier {
     /// Makes all new partitions remove the keys of a keyspace that they have from here.
     fn clear(&mut self, keyspace: Keyspace, context: &mut Context<'_>) {
         self.exporter.forget(keyspace, context);
-        if planted!(FlushNotCopied, context.config.bug) {
-            return;
-        }
         // With this cost, the batch takes no records.
         let cost = context.config.limits.chunk_bytes;
         for stream in self.streams.values_mut() {
@@ -359,8 +353,7 @@ fn gives_shared_keys(
 }
 
 fn shifts_times(context: &Context<'_>) -> bool {
-    let has_level = context.ring.level() >= Level::RELEASE_0_4;
-    planted!(has_level, context.flaw, ReshardingKeepsDeadlines => false)
+    context.ring.level() >= Level::RELEASE_0_4
 }
 
 /// When the speed of moves allows the next record. It does not count while clients wait.

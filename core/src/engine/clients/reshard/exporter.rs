@@ -7,7 +7,6 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{Key, Keyspace};
 use crate::ring::Level;
@@ -56,7 +55,6 @@ impl Exporter {
         let (cost, rest) = match unfinished.or_else(|| self.begin_patch(&owned, store, context)) {
             Some(Rest::Patch(mut patch)) => {
                 let (cost, is_last) = patch.export(key, most, out);
-                let is_last = planted!(is_last, context.config.bug, PatchEndsEarly => true);
                 (cost, Some((Rest::Patch(patch), is_last)))
             }
             Some(Rest::Whole(part, from)) => {

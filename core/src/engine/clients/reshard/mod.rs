@@ -165,7 +165,7 @@ impl Clients {
         let Resharding { copiers, due, is_cut_short, .. } = &mut self.resharding;
         *due = is_cut_short.then_some(context.now.mono);
         for (id, copier) in copiers {
-            if copier.is_ready(reshard, context.config.bug)
+            if copier.is_ready(reshard)
                 && copier.reported.replace(reshard.since) != Some(reshard.since)
             {
                 reports.push(Change::Ready(reshard.since, Participant::Source(*id)));

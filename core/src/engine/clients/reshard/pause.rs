@@ -8,7 +8,6 @@
 //! may go on for a moment, to reach its EXEC.
 
 use crate::command::{Scope, Spec};
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::Clients;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
@@ -126,9 +125,7 @@ impl Clients {
             let uncounted = self.count_all_subscribers(ticket, &reshard.to, partitions, context);
             let longest = context.now.mono.plus(reshard.longest_pause());
             let until = longest.plus(context.config.timing.patience);
-            let until = planted!(until, context.config.bug, SealWithoutPause => Instant(0));
             let spares = reshard.phase == Phase::Pausing;
-            let spares = planted!(spares, context.flaw, PauseHoldsWatchers => false);
             let spares_until = if spares { context.now.mono.plus(WATCH_GRACE) } else { Instant(0) };
             Pause { reshard, until, spares_until, uncounted, reported: false }
         });

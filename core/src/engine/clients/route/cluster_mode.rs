@@ -12,8 +12,7 @@ use core::hint::cold_path;
 use crate::command::connection::NodeAddress;
 use crate::command::spec::flag;
 use crate::command::{FUNCTION_VIA, Scope, Spec, via_node};
-use crate::config::planted;
-use crate::context::{Context, Origin, Request, writes};
+use crate::context::{Context, Request, writes};
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::parked::census::is_here;
 use crate::engine::clients::route::router::Router;
@@ -196,18 +195,9 @@ impl Router {
         let key = routing_key(request.spec, &request.args);
         let (Some(key), Some(partition)) = (key, partitions.get_mut(id)) else { return false };
         let leader = partition.leader().filter(|_| partition.outbox.is_empty());
-        let leader = planted!(leader, context.config.bug, MovedToLearner => {
-        let row = context.ring.row(id);
-        row.target.iter().copied().find(|node| !row.voters().contains(node)).or(leader)
-        });
         let Some(address) = self.elsewhere(leader, context) else { return false };
         context.counts.moved += 1;
         context.answer(id, request.origin, request.proto, |reply| put_moved(key, address, reply));
-        if planted!(MovedThoughTaken, context.config.bug) {
-            let request = Request { origin: Origin::None, ..*request };
-            partition.outbox.accept(id, &request, context);
-            partitions.touch(id);
-        }
         true
     }
 
@@ -352,7 +342,6 @@ impl Partitions {
         let asks = age.is_none_or(|age| age.0 >= most.0 / 2)
             && replica.freshness.ask(now, Span(timing.resend_every.0 * 2), most);
         let fresh = age.is_some_and(|age| age <= most);
-        let fresh = planted!(fresh, context.config.bug, StaleUnbounded => true);
         let answered = fresh
             && !replica.may_miss_write(request, context)
             && replica.answer_from_applied(request, context);

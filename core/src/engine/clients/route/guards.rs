@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 
 use crate::command::spec::flag::BLOCKING;
 use crate::command::{self, Collected, EXEC, EXEC_RO, Guard, Retry, Scope, Spec};
-use crate::config::planted;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::multi;
@@ -54,7 +53,7 @@ impl Guards {
         let own = &mut client.keeping;
         own.generation = if own.is_open() { own.generation } else { self.generation };
         own.script_at = if has_script { context.now.mono } else { own.script_at };
-        let follows = planted!(own.is_open_in(route.partition), context.flaw, GuardHolds => false);
+        let follows = own.is_open_in(route.partition);
         let name = (context.config.node, context.config.engine, id);
         let mut guard = Guard::new(name, own.generation, follows);
         guard.awaits_locks = route.awaits_locks;

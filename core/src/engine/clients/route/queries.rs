@@ -3,7 +3,6 @@
 
 use core::hint::cold_path;
 
-use crate::config::planted;
 use crate::context::{Context, Origin};
 use crate::engine::clients::parked::questions::Place;
 use crate::engine::clients::{Clients, backup};
@@ -91,9 +90,7 @@ impl Partitions {
             // The partition has moved. Without an answer, the sender would ask here for ever.
             let finding =
                 Finding::NotLeader { question: query.question, term: Term(0), leader: None };
-            if planted!(true, context.config.bug, FormerLeaderAsked => false) {
-                context.answer_query(from, &query.reply(finding));
-            }
+            context.answer_query(from, &query.reply(finding));
             return;
         };
         replica.on_query(from, query, context);
@@ -162,9 +159,7 @@ impl Clients {
                 Finding::LastChange { asked, index } => {
                     let partition = partitions.get_mut(reply.partition);
                     if let Some(replica) = partition.and_then(|found| found.replica.as_mut()) {
-                        let bug = context.config.bug;
-                        let now = context.now.mono;
-                        replica.freshness.take(planted!(asked, bug, FreshWhenTold => now), index);
+                        replica.freshness.take(asked, index);
                     }
                 }
                 Finding::Users(list) => self.users.take(reply.partition, &list, context),
@@ -186,8 +181,7 @@ impl Clients {
                 Finding::Received { series, sent, received, answered } => {
                     let id = reply.partition;
                     let numbers = [sent, received, answered];
-                    let bug = context.config.bug;
-                    self.parked.blocked.questions.compared(id, series, numbers, bug);
+                    self.parked.blocked.questions.compared(id, series, numbers);
                 }
                 Finding::Changes(changed) => {
                     let users = &self.users.accounts;

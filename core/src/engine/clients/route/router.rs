@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
 use crate::command::{self, Cursor, DBSIZE, Merge, Scope, Spec, Unresolved};
-use crate::config::planted;
 use crate::context::{Context, Origin, Request, sample_options, writes};
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of_flush};
@@ -220,8 +219,7 @@ impl Router {
         if refuses_copies(asked, ids.len(), context) {
             return;
         }
-        let draws = asked.spec.scope == Scope::RandomKey;
-        if planted!(draws, context.flaw, PartitionsDrawnAlike => false) {
+        if asked.spec.scope == Scope::RandomKey {
             return self.draw(&ids, asked, partitions, context);
         }
         let gather =

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use crate::budget::Holder;
 use crate::command::{self, Collected, CommandId, Envelope, Guard, MOST_TEXT, Retry, Sha, Spec};
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::parked::across;
@@ -367,9 +367,7 @@ fn envelope(
     let queued = connection.transaction.as_ref().filter(|it| it.awaits_reply()).zip(place);
     let login = queued.and_then(|(it, place)| users.accounts.find(it.user_at(place)?));
     let account = login.or(connection.account.as_ref()).unwrap_or(users.accounts.default_account());
-    let is_planted = planted!(ScriptIgnoresKeyPatterns, context.flaw)
-        && account.user.root().commands().rules().eq(["+@all"]);
-    let is_free = account.user.may_do_all() || is_planted;
+    let is_free = account.user.may_do_all();
     let rules = if is_free { Vec::new() } else { account.user.rights() };
     let envelope = Envelope {
         is_trial,

@@ -13,7 +13,6 @@ use crate::bytes::Malformed;
 use crate::command::connection::{Connection, Effect};
 use crate::command::{Merge, merge};
 use crate::config::ClientSettings;
-use crate::config::planted;
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
 use crate::engine::clients::Asked;
@@ -204,9 +203,6 @@ impl OpenCommand {
     /// A list leaves out the missed nodes. Otherwise see [`Merge::Reached`].
     fn answer(&mut self, context: &mut Context<'_>) {
         assert!(self.unasked.is_empty() && self.awaited.is_empty(), "a node may still answer");
-        if planted!(MissedNodeUnreported, context.flaw) {
-            self.missed.clear();
-        }
         let parts: Vec<&[u8]> = self.parts.iter().map(Vec::as_slice).collect();
         context.answer(NO_PARTITION, self.origin, self.proto, |reply| {
             if self.is_list {

@@ -20,7 +20,6 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::connection::Connection;
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::route::router::Router;
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
@@ -182,9 +181,6 @@ impl Router {
         let preferred = context.ring.row(id).target[0] == context.config.node;
         if preferred || now < self.notices.quiet_until || self.notices.given_up.contains_key(&id) {
             return false;
-        }
-        if planted!(MovedWithoutNotice, context.config.bug) {
-            return true;
         }
         let Some(leader) = self.elsewhere(self.leader(id), context).map(|it| it.node) else {
             return false;

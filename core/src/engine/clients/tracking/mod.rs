@@ -29,7 +29,7 @@ use crate::command::access::Users;
 use crate::command::connection::{Connection, TrackingCounts, TrackingMode, TrackingOptions};
 use crate::command::spec::{access, category, flag};
 use crate::command::{CommandId, Scope, Spec, is_flush};
-use crate::config::{Size, planted};
+use crate::config::Size;
 use crate::context::Context;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::server::client_ids::Place;
@@ -533,9 +533,7 @@ impl Tracking {
             self.follow_all(context);
         }
         let is_lost = |(id, poller): &(&PartitionId, &Poller)| {
-            let is_silent =
-                planted!(poller.is_silent(now), context.config.bug, SilentFeedTrusted => false);
-            is_silent || !context.partitioning.has(**id)
+            poller.is_silent(now) || !context.partitioning.has(**id)
         };
         let lost: Vec<PartitionId> =
             self.pollers.iter().filter(is_lost).map(|(id, _)| *id).collect();

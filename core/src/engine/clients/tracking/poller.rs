@@ -9,7 +9,6 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::tracking::trackers::Reader;
 use crate::ids::{PartitionId, Term};
@@ -232,7 +231,7 @@ impl Poller {
 /// an accepted loss, it may lack entries, and give their versions to other writes.
 fn continues(before: Term, term: Term, context: &Context<'_>) -> bool {
     let is_kept = context.all_sync() && before.generation() == term.generation();
-    before == term || planted!(is_kept, context.flaw, NewLeaderClosesTrackers => false)
+    before == term || is_kept
 }
 
 fn bytes_of(name: &[u8], readers: usize) -> usize {

@@ -11,7 +11,6 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::ids::NodeId;
@@ -188,7 +187,6 @@ impl IncomingStreams {
             return false;
         }
         let has_gap = number > stream.received + 1;
-        let has_gap = planted!(has_gap, context.flaw, RedirectGapIgnored => false);
         if has_gap || stream.has_ended {
             stream.end(from, &mut self.orphans, context);
             return false;
@@ -237,10 +235,7 @@ impl IncomingStreams {
         self.review_at = None;
         for (&node, stream) in self.streams.iter_mut().filter(|(_, it)| !it.targets.is_empty()) {
             assert!(!stream.has_ended, "a stream that has ended takes no target");
-            let mut ends_at = stream.complete_at.plus(LEASE);
-            if planted!(LateRedirectTrusted, context.flaw) {
-                ends_at = now.plus(LEASE);
-            }
+            let ends_at = stream.complete_at.plus(LEASE);
             if ends_at <= now {
                 stream.end(node, &mut self.orphans, context);
                 continue;

@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 
 use crate::command::access::Users;
 use crate::command::connection::{TrackingCounts, TrackingMode, TrackingOptions};
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::clients::server::client_ids::Place;
 use crate::engine::clients::tracking::streams::OutgoingStreams;
@@ -244,11 +243,8 @@ impl Trackers {
         names: Option<&[&[u8]]>,
         context: &mut Context<'_>,
     ) {
-        let overtakes = planted!(NewsOvertakesAnswer, context.config.bug);
         let Some(tracker) = self.open_reads(id, context) else { return };
-        if !overtakes {
-            tracker.repeat(names);
-        }
+        tracker.repeat(names);
         if !tracker.repeated.is_empty() {
             self.repeating.insert(id);
         }

@@ -22,7 +22,7 @@ use core::hint::cold_path;
 use crate::bytes::{Malformed, Reader};
 use crate::command::access::{self, Passwords, User};
 use crate::command::{self, Scope, Spec, kept_users};
-use crate::config::{EngineConfig, planted};
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::clients::StoredCommand;
 use crate::engine::clients::admit::migration::bars_waiter;
@@ -106,7 +106,7 @@ impl Users {
             digest: 0,
             as_of: (PartitionId(0), Index(0)),
             term: None,
-            known: planted!(false, config.bug, UsersGuessed => true),
+            known: false,
             hearsay: false,
             hearsay_at: now,
             asks_others: false,
@@ -174,27 +174,21 @@ impl Users {
     }
 
     /// Whether commands on eventual keys may run.
-    pub(in crate::engine) fn admits_eventual(&self, ring: &Ring, config: &EngineConfig) -> bool {
-        is_founded(ring) && planted!(self.has_copy(), config.bug, ServesWithoutUsers => true)
+    pub(in crate::engine) fn admits_eventual(&self, ring: &Ring) -> bool {
+        is_founded(ring) && self.has_copy()
     }
 
     /// Whether the engine knows the users well enough for a command.
     #[inline(always)]
-    fn admits(
-        &self,
-        (spec, args): (&Spec, &Args<'_>),
-        is_eventual: bool,
-        ring: &Ring,
-        config: &EngineConfig,
-    ) -> bool {
+    fn admits(&self, (spec, args): (&Spec, &Args<'_>), is_eventual: bool, ring: &Ring) -> bool {
         if is_eventual {
-            return self.admits_eventual(ring, config);
+            return self.admits_eventual(ring);
         }
         let has_eventual = || !ring.eventual_keyspaces().is_empty() && self.has_copy();
         self.ready()
             || is_harmless(spec, args)
             || (is_login(spec, args) && has_eventual())
-            || (needs_no_leader(spec, args, ring) && self.admits_eventual(ring, config))
+            || (needs_no_leader(spec, args, ring) && self.admits_eventual(ring))
     }
 
     /// Whether commands should wait for the users instead of failing.
@@ -212,7 +206,7 @@ impl Users {
     pub(super) fn check(&self, command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
         let &Offered { spec, args, eventual, .. } = command;
         let config = context.config;
-        let ready = self.admits((spec, args), eventual.is_some(), context.ring, config);
+        let ready = self.admits((spec, args), eventual.is_some(), context.ring);
         wait_if(!ready && self.may_come(context.now.mono))?;
         wait_if(self.relogins.holds(command.client))?;
         let client = context.sessions.client_mut(command.client).expect("it has just asked");
@@ -420,9 +414,7 @@ impl Users {
         }
         self.hearsay_at = now.plus(ASK_AGAIN);
         // In a large cluster, perhaps no contact knows the users. But the ring shows them.
-        let lacks = context.peers.large
-            && context.ring.users() != self.digest
-            && !planted!(ContactsKnowAllUsers, context.config.bug);
+        let lacks = context.peers.large && context.ring.users() != self.digest;
         if lacks {
             neighbours::contact_any(context);
         }
@@ -537,9 +529,8 @@ impl Users {
 
     /// Gives every connection the present rights of its user. Connections of removed users close.
     fn follow(&mut self, before: &access::Users, context: &mut Context<'_>) {
-        let stays = planted!(RightsOfLogin, context.config.bug);
         let mut doubted = Vec::new();
-        for (id, client) in context.sessions.iter_mut().filter(|_| !stays) {
+        for (id, client) in context.sessions.iter_mut() {
             let connection = &mut client.connection;
             let Some(account) = self.accounts.find(connection.user()) else {
                 if connection.within {

@@ -244,7 +244,7 @@ impl Partitions {
         let mut shadows = core::mem::take(&mut self.shadows);
         for ((id, _), served) in &mut shadows.all {
             if served.shadow.hold_ends().is_some_and(|until| until <= now) {
-                served.shadow.lapse(self.touched_mut(*id), context);
+                served.shadow.lapse(self.touched_mut(*id));
             }
         }
         self.shadows = shadows;

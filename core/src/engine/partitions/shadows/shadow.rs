@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 
 use super::outgoing::Outgoing;
 use super::scan::Scan;
-use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::partition::Partition;
 use crate::ids::{Index, KEYSPACES, Keyspace, Term};
@@ -105,13 +104,8 @@ impl Shadow {
     }
 
     /// The hold has lasted for too long.
-    pub(super) fn lapse(&mut self, partition: Option<&mut Partition>, context: &Context<'_>) {
-        if planted!(LapsedHoldCounts, context.config.bug) && matches!(self.phase, Phase::Held) {
-            partition.and_then(|it| it.replica.as_mut()).map(|replica| replica.holds.end(self.id));
-            self.phase = Phase::Readable;
-        } else {
-            self.fail(BackupFailure::Lapsed, partition);
-        }
+    pub(super) fn lapse(&mut self, partition: Option<&mut Partition>) {
+        self.fail(BackupFailure::Lapsed, partition);
     }
 
     /// Whether it waits for its leader to apply entries, or to hear a majority.
@@ -136,7 +130,6 @@ impl Shadow {
                 *last = last.or_else(|| leader.base.last_taken());
                 // Other partitions may have applied their pieces of the locked batch.
                 let is_locked = leader.base.store.has_locks();
-                let is_locked = planted!(is_locked, context.flaw, BackupIgnoresLocks => false);
                 if leader.base.applied() < (*last)? || leader.is_within_entry() || is_locked {
                     return None;
                 }

@@ -186,7 +186,6 @@ impl Replica {
             chance: context.chance.bits(),
             found: &Cell::default(),
             steps: 0,
-            bug: context.config.bug,
         };
         ScriptRead::new(reading, self.scripts.earliest)
     }

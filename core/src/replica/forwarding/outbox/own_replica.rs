@@ -89,7 +89,7 @@ impl Outbox {
                     return;
                 }
             }
-            if !replica.backlog.has_room(node, next.spec, context) {
+            if !replica.backlog.has_room(node, next.spec) {
                 if self.await_backlog(context) {
                     continue;
                 }

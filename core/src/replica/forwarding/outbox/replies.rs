@@ -2,7 +2,6 @@
 
 use alloc::vec::Vec;
 
-use crate::config::planted;
 use crate::context::{Context, Origin};
 use crate::message::{Answer, Fate};
 use crate::replica::forwarding::outbox::Outbox;
@@ -109,9 +108,7 @@ impl Outbox {
         }
         if self.queue.first() != oldest {
             self.heard(context);
-            if !planted!(AdvancingQueueGivenUp, context.flaw) {
-                self.stay_patient(context);
-            }
+            self.stay_patient(context);
         }
         // After a long answer, a few commands may still be on their way at a time. Otherwise all
         // would wait behind the next long one.
