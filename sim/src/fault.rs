@@ -111,8 +111,6 @@ faults! {
     RestartLoop = "restart-loop",
     /// A node transfers its leaderships, stops and starts again.
     GracefulRestart = "graceful-restart",
-    /// A process restarts with settings that list no other node, and later with the right ones.
-    StartAlone = "start-alone",
     /// A candidate is cut off with one voter, whose disk is replaced right after its vote. The
     /// candidate reaches other voters only after that disk has been repaired.
     ForgottenVote = "forgotten-vote",

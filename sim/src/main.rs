@@ -138,11 +138,14 @@ impl Changes {
     fn world(&self, seed: u64) -> Options {
         let mut options = draw::draw(seed);
         if let Some(nodes) = self.nodes {
+            let founders = options.founders();
             options.nodes = nodes as usize;
             options.factor = options.factor.clamp(options.nodes.min(3), options.nodes);
-            if let Some(elastic) = &mut options.elastic {
-                elastic.founders = elastic.founders.min(options.nodes);
-                options.factor = options.factor.min(elastic.founders);
+            if options.elastic.gap == 0 {
+                options.elastic.factor = Some(options.factor);
+            } else {
+                options.elastic.joiners = options.nodes.saturating_sub(founders);
+                options.factor = options.factor.min(founders);
             }
             options.phases.core_only &= options.nodes >= 3;
             options.phases.datagram_loss &= options.nodes >= 3;
@@ -153,8 +156,7 @@ impl Changes {
         for &fault in &self.faults {
             options.faults.weights[fault as usize] = FREQUENT;
             // A calm cluster may give no error, because it has no faults.
-            if let Some(elastic) = options.elastic.as_mut().filter(|it| it.calm) {
-                elastic.calm = false;
+            if std::mem::take(&mut options.elastic.calm) {
                 options.faults.gap = SECOND;
             }
         }

@@ -21,8 +21,8 @@ pub struct Options {
     pub seed: u64,
     /// Number of nodes.
     pub nodes: usize,
-    /// Whether and how nodes come and go.
-    pub elastic: Option<Elastic>,
+    /// How nodes come and go.
+    pub elastic: Elastic,
     /// Replicas of each partition, at first.
     pub factor: usize,
     /// Number of partitions.
@@ -47,8 +47,10 @@ pub struct Options {
     pub settings_differ: bool,
     /// Whether each node has the address of only one other node in its settings.
     pub few_peers: bool,
-    /// Whether the last node speaks only the first level of the protocol, until the heal.
+    /// Whether some nodes speak only the level of the last release, until the heal.
     pub older_node: bool,
+    /// The level of the first stored ring, if that is to be as an earlier release has left it.
+    pub first_level: Option<u64>,
     /// Whether old messages arrive again after elections, restarts and changes of the ring.
     pub echoes: bool,
     /// How links behave all the time.
@@ -87,8 +89,8 @@ pub struct Pressure {
 /// How nodes come and go.
 #[derive(Clone, Debug)]
 pub struct Elastic {
-    /// Number of nodes at the start. The others join.
-    pub founders: usize,
+    /// Number of nodes that are no founders. They join later.
+    pub joiners: usize,
     /// Number of zones. Nodes are assigned to them in turn.
     pub zones: u32,
     /// Whether weights and roles differ.
@@ -109,21 +111,28 @@ pub struct Elastic {
     pub reshards: bool,
 }
 
-impl Elastic {
-    /// Equal nodes with the default settings.
-    pub fn new(founders: usize) -> Self {
+impl Default for Elastic {
+    /// Equal nodes with the default settings, and no operator.
+    fn default() -> Self {
         Self {
-            founders,
+            joiners: 0,
             zones: 1,
             unequal: false,
             factor: None,
             least_factor: 1,
             grace_s: 300,
             only_joins: false,
-            gap: SECOND,
+            gap: 0,
             calm: false,
             reshards: false,
         }
+    }
+}
+
+impl Elastic {
+    /// Whether an operator sends commands.
+    pub fn has_operator(&self) -> bool {
+        self.gap > 0 && !self.only_joins
     }
 
     /// A node as it describes itself.
@@ -147,8 +156,7 @@ pub struct DiskSettings {
     pub spread: Time,
     /// Syncs in 10,000 that take a hundred times as long.
     pub hiccups: u64,
-    /// The extra time of each sync of a snapshot. Unless it is 0, the disk has the threads of a
-    /// node: syncs overlap, and a running engine may read files.
+    /// The extra time of each sync of a snapshot.
     pub snapshot_sync: Time,
     /// Bytes written in a millisecond.
     pub bytes: u64,
@@ -337,7 +345,7 @@ impl Options {
         Self {
             seed,
             nodes,
-            elastic: None,
+            elastic: Elastic::default(),
             factor: nodes.min(3),
             partitions: 1,
             eventual: KeyspaceSet::default(),
@@ -351,6 +359,7 @@ impl Options {
             settings_differ: false,
             few_peers: false,
             older_node: false,
+            first_level: None,
             echoes: false,
             network: NetworkSettings::default(),
             disk: DiskSettings {
@@ -394,7 +403,7 @@ impl Options {
 
     /// Number of nodes at the start.
     pub fn founders(&self) -> usize {
-        self.elastic.as_ref().map_or(self.nodes, |elastic| elastic.founders)
+        self.nodes - self.elastic.joiners
     }
 
     /// Whether power cuts may lose acknowledged writes.
@@ -404,7 +413,7 @@ impl Options {
 
     /// See [`Elastic::calm`].
     pub fn is_calm(&self) -> bool {
-        self.elastic.as_ref().is_some_and(|elastic| elastic.calm)
+        self.elastic.calm
     }
 
     /// Whether links carry at most a megabyte a second, and no client uses them. Such a run ends

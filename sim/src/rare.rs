@@ -15,8 +15,8 @@ crate::tally::counted! {
         ScriptLeavesPartition,
         /// A script calls a command that its user may not run.
         ScriptDenied,
-        /// A script is refused because a node is too old.
-        ScriptAboveLevel,
+        /// A ring of an earlier release rises by itself.
+        OldRingRises,
         /// A write to a stream is refused because a node is full.
         StreamAtFullNode,
         /// XAUTOCLAIM takes over a pending entry.

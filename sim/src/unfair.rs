@@ -110,7 +110,7 @@ impl Story {
             writes: 0,
             allows_forks: false,
         };
-        line!(story, "cluster nodes={nodes} founders={nodes} factor={factor} seed={seed}");
+        line!(story, "cluster nodes={nodes} factor={factor} seed={seed}");
         line!(story, "set partitions={partitions} engines={engines} snapshot_sync=1ms");
         if story.chance.chance(1, 2) {
             line!(story, "set wal_bytes=4096 segment_bytes=2048 log_bytes=2048");

@@ -207,7 +207,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("moved", ring.moved()),
         ("grace-s", settings.grace_s.into()),
         ("move-mb", settings.move_mb.into()),
-        ("level", ring.level().0.into()),
+        ("level", ring.stored_level().0.into()),
         (VIRTUAL_NODES, ring.virtual_nodes().into()),
     ];
     let list = |nodes: &[NodeId]| {

@@ -37,6 +37,9 @@ pub struct Level(pub u8);
 impl Level {
     /// The level of release 0.1.
     pub const FIRST: Self = Self(0);
+    /// The lowest level of a running cluster: that of the last release. Nodes refuse peers that
+    /// speak less, so they use this level even while a stored ring has not risen to it.
+    pub const LOWEST: Self = Self::RELEASE_0_7;
     /// The highest level that this release speaks.
     pub const SPOKEN: Self = Self(FEATURES.len() as u8);
     /// The level that the ring needs for eventual keyspaces.

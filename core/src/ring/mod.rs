@@ -251,7 +251,25 @@ impl Ring {
     /// The level of the protocol that all members speak, and that the cluster may use.
     #[inline]
     pub fn level(&self) -> Level {
+        self.level.max(Level::LOWEST)
+    }
+
+    /// The level by which changes apply to this ring. An earlier release may have left it lower.
+    pub fn stored_level(&self) -> Level {
         self.level
+    }
+
+    /// Whether it is founded, and has risen to [`Level::LOWEST`].
+    #[inline]
+    pub fn is_ready(&self) -> bool {
+        self.epoch > Epoch(0) && self.level >= Level::LOWEST
+    }
+
+    /// The change that makes a ring of an earlier release ready. It needs no word from any member:
+    /// those that are too old stay out until they are upgraded.
+    pub(crate) fn due_rise(&self) -> Option<Change> {
+        let is_due = self.epoch > Epoch(0) && self.level < Level::LOWEST;
+        is_due.then_some(Change::Raise(self.epoch, Level::LOWEST))
     }
 
     /// Whether all partitions are where they should be.

@@ -91,7 +91,7 @@ impl Clients<'_> {
             Seen::Outage => consensus.any(|id| self.has_had_outage(node, *id, sent.0)),
             Seen::EarlierOutage => consensus.any(|id| self.has_had_outage(node, *id, earlier)),
             Seen::AnyOutage => {
-                machines.all_partitions(options).any(|id| self.has_had_outage(node, id, sent.0))
+                machines.all_partitions().any(|id| self.has_had_outage(node, id, sent.0))
             }
             Seen::RingOutage => self.has_had_outage(node, PartitionId::RING, earlier),
             Seen::RingUnsaved => self.has_been_saving_ring(client, earlier),
@@ -186,7 +186,7 @@ impl Clients<'_> {
         let is_out = |id| self.has_had_outage(node, id, pending.since.saturating_sub(patience));
         is_loading
             && (is_out(machines.partitioning().first())
-                || self.options.elastic.is_some() && is_out(PartitionId::RING))
+                || is_out(PartitionId::RING))
     }
 
     /// Whether the node of a client has given up waiting for a cutover, or has missed one that

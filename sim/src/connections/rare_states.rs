@@ -18,7 +18,6 @@ const ERRORS: &[(Request, &str, Rare)] = &[
     (Request::Script, "OOM", Rare::ScriptAtFullNode),
     (Request::Script, "keys of another partition", Rare::ScriptLeavesPartition),
     (Request::Script, "ACL failure in script", Rare::ScriptDenied),
-    (Request::Script, "upgrade it", Rare::ScriptAboveLevel),
     (Request::Stream, "OOM", Rare::StreamAtFullNode),
     (Request::Backup, "does not answer in time", Rare::BackupTimedOut),
     (Request::Backup, "could not hold its writes", Rare::BackupTimedOut),

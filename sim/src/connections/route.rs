@@ -23,7 +23,7 @@ impl Clients<'_> {
         let first = machines.rings.since(pending.epoch).next();
         let is_eventual = |keyspace: Keyspace| ring.eventual_keyspaces().has(keyspace);
         if !self.knows_keys(client, pending) {
-            route.consensus.extend(machines.all_partitions(self.options));
+            route.consensus.extend(machines.all_partitions());
             let is_global = pending.sent.spec.is_some_and(|spec| spec.name == "flushall");
             if is_global || uses.keyspaces().any(is_eventual) {
                 route.eventual.extend(machines.eventual_partitions());
@@ -42,7 +42,7 @@ impl Clients<'_> {
         let is_resharded = ring.reshard().is_some()
             || first.is_none_or(|it| it.partitioning() != ring.partitioning());
         if route.consensus.len() > 1 || is_resharded && !route.consensus.is_empty() {
-            route.consensus.extend(machines.all_partitions(self.options));
+            route.consensus.extend(machines.all_partitions());
         }
         route
     }

@@ -5,13 +5,12 @@ use driftless_core::rng::Chance;
 use super::{clears_all, let_reshard, pick};
 use crate::options::Options;
 
-/// A third of the seeds gets them: about half of those with a ring, in which no client flushes.
+/// A third of the seeds gets them, but none in which a client flushes.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    let Some(elastic) = &options.elastic else { return };
-    if clears_all(&options.workload) || !chance.chance(8, 15) {
+    if clears_all(&options.workload) || !chance.chance(6, 15) {
         return;
     }
-    if elastic.gap > 0 && !elastic.only_joins && chance.chance(1, 6) {
+    if options.elastic.has_operator() && chance.chance(1, 6) {
         let_reshard(options);
     }
     if options.partitions == 1 {

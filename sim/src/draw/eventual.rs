@@ -6,7 +6,7 @@ use driftless_core::time::Span;
 
 use super::{pick, sometimes};
 use crate::fault::Fault;
-use crate::options::{Elastic, EventualWorkload, Options};
+use crate::options::{EventualWorkload, Options};
 use crate::queue::MS;
 use crate::world::EVENTUAL_KEYSPACES;
 
@@ -15,8 +15,9 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     if super::clears_all(&options.workload) || !chance.chance(7, 15) {
         return;
     }
-    if options.elastic.is_none() {
-        found_ring(chance, options);
+    if options.elastic.gap == 0 {
+        // Tombstones go after the grace period.
+        options.elastic.grace_s = pick(chance, &[1, 1, 3, 300]);
     }
     let changes_kind = chance.chance(1, 5) && !options.is_calm() && !options.may_lose_writes();
     if !changes_kind || chance.chance(1, 2) {
@@ -46,20 +47,6 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
         let is_late = chance.chance(1, 2) && options.workload.large_bytes == 0;
         options.faults.weights[Fault::LateMessages as usize] = is_late.into();
     }
-}
-
-/// Gives a fixed cluster a ring, and no operator. Only a ring has a grace period, after which
-/// tombstones go.
-fn found_ring(chance: &mut Chance, options: &mut Options) {
-    options.elastic = Some(Elastic {
-        factor: Some(options.factor),
-        least_factor: options.factor as u64,
-        grace_s: pick(chance, &[1, 1, 3, 300]),
-        gap: 0,
-        ..Elastic::new(options.nodes)
-    });
-    options.faults.weights[Fault::StartAlone as usize] = 0;
-    options.faults.weights[Fault::BreakMove as usize] = sometimes(chance, &[1]) as u32;
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
         options.faults.gap = options.faults.gap.min(affordable / MS / FEWEST_FAULTS * MS);
     }
     // Snapshots and copies move one chunk at a time, and a round trip may take 200 ms.
-    let reshards = options.elastic.as_ref().is_some_and(|it| it.reshards);
+    let reshards = options.elastic.reshards;
     if options.limits.chunk_bytes <= 64 || (reshards && options.workload.large_bytes > 0) {
         options.phases.settle *= 4;
     }
@@ -31,10 +31,10 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
 fn cost_of_a_second(options: &Options) -> u64 {
     let workload = &options.workload;
     let cluster = (options.nodes.pow(2) / 2) as u64 + 2 * u64::from(options.partitions);
-    let ring = options.elastic.as_ref().map(|it| 50 * it.calm as u64 + 18 * it.reshards as u64);
+    let ring = 50 * options.elastic.calm as u64 + 18 * options.elastic.reshards as u64;
     let usual = workload.clients as u64 * workload.burst * (40 * MS) / workload.think;
     let eventual = workload.eventual.map(|it| it.clients as u64 * (700 * MS) / it.think);
     let others = 10 * (workload.modelled + workload.caches + workload.backups);
     let others = (others + 4 * workload.workers) as u64 + 3 * workload.crossing;
-    cluster + ring.unwrap_or(0) + usual + eventual.unwrap_or(0) + others
+    cluster + ring + usual + eventual.unwrap_or(0) + others
 }

@@ -101,7 +101,7 @@ pub fn draw(seed: u64) -> Options {
 
 /// Lets faults begin before the ring is founded. An older founder that misses that is locked out.
 fn hit_founding(options: &mut Options) {
-    let may = options.elastic.is_some() && !options.is_calm() && !options.older_node;
+    let may = !options.is_calm() && !options.older_node;
     if may && options.seed.is_multiple_of(5) {
         options.phases.warm_up = 100 * MS;
     }
@@ -181,13 +181,15 @@ fn draw_limits(chance: &mut Chance, limits: &mut Limits) {
 
 /// In half of the configurations, nodes come and go.
 fn draw_elastic(chance: &mut Chance, options: &mut Options) {
+    options.faults.weights[Fault::BreakMove as usize] = sometimes(chance, &[1]) as u32;
     if !chance.chance(1, 2) {
+        options.elastic.factor = Some(options.factor);
         return;
     }
     let only_joins = chance.chance(1, 6);
     let least_factor = pick(chance, &[1, 2, 3]);
     let elastic = Elastic {
-        founders: pick(chance, &[1, 2, 3, 3, 5, 7]).min(options.nodes),
+        joiners: options.nodes.saturating_sub(pick(chance, &[1, 2, 3, 3, 5, 7])),
         zones: pick(chance, &[1, 1, 2, 3]),
         unequal: chance.chance(1, 4),
         factor: (least_factor > 1).then(|| pick(chance, &[2, 3, 3, 3])),
@@ -199,10 +201,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         reshards: false,
     };
     let first_factor = if chance.chance(1, 8) && !only_joins { Some(1) } else { elastic.factor };
-    options.factor = first_factor.unwrap_or(3).min(elastic.founders);
-    // A data directory refuses other founders than its own.
-    options.faults.weights[Fault::StartAlone as usize] = 0;
-    options.faults.weights[Fault::BreakMove as usize] = sometimes(chance, &[1]) as u32;
+    options.factor = first_factor.unwrap_or(3).min(options.nodes - elastic.joiners);
     if elastic.calm {
         let quiet = Options::quiet(options.seed, options.nodes);
         options.network = quiet.network;
@@ -216,7 +215,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     if chance.chance(1, 3) && !options.phases.broken_links {
         options.limits.mesh_nodes = pick(chance, &[1, 3]);
     }
-    options.elastic = Some(elastic);
+    options.elastic = elastic;
     if chance.chance(1, 3) && !only_joins {
         let_reshard(options);
     }
@@ -224,8 +223,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
 
 /// Lets the operator change the number of partitions.
 fn let_reshard(options: &mut Options) {
-    let Some(elastic) = options.elastic.as_mut().filter(|it| !it.reshards) else { return };
-    elastic.reshards = true;
+    options.elastic.reshards = true;
     // A copy does not notice corrupted memory, as the manual says.
     options.faults.weights[Fault::MemoryCorruption as usize] = 0;
 }
@@ -522,10 +520,8 @@ mod tests {
     fn each_fault_is_absent_in_about_half_of_the_seeds() {
         let worlds: Vec<_> = (0..400).map(draw).collect();
         for fault in Fault::ALL {
-            // These belong to one kind of cluster each.
+            // This one belongs to one kind of cluster.
             let fit = worlds.iter().filter(|world| match fault {
-                Fault::StartAlone => world.elastic.is_none(),
-                Fault::BreakMove => world.elastic.is_some(),
                 Fault::LateMessages => world.workload.eventual.is_some(),
                 _ => true,
             });

@@ -13,13 +13,13 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
         return;
     }
     let is_ordered = chance.chance(1, 3);
-    // Without a ring, there are no transactions that keep the definitions of partitions equal.
-    let may_search = options.elastic.is_some() || options.partitions == 1;
-    let searches = may_search && chance.chance(1 + u64::from(workload.mixed_commands), 3);
+    let searches = chance.chance(1 + u64::from(workload.mixed_commands), 3);
     workload.ordered_names = is_ordered;
     workload.search = searches;
-    let Some(elastic) = options.elastic.as_ref().filter(|_| searches) else { return };
-    if elastic.gap > 0 && !elastic.only_joins && chance.chance(1, 3) {
+    if !searches {
+        return;
+    }
+    if options.elastic.has_operator() && chance.chance(1, 3) {
         let_reshard(options);
     }
     if options.partitions == 1 && chance.chance(1, 2) {

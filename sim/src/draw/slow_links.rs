@@ -5,7 +5,7 @@ use driftless_core::config::Limits;
 use driftless_core::rng::Chance;
 
 use super::pick;
-use crate::options::{Elastic, Options};
+use crate::options::Options;
 use crate::queue::{MS, SECOND};
 
 /// One of this number of seeds is of that kind.
@@ -18,8 +18,6 @@ pub(super) fn draw(chance: &mut Chance, seed: u64) -> Option<Options> {
     let mut options = Options::quiet(seed, pick(chance, &[3, 3, 3, 5]));
     options.partitions = pick(chance, &[1, 1, 2, 4]);
     options.engines = if options.partitions > 1 && chance.chance(1, 3) { 2 } else { 1 };
-    options.elastic =
-        chance.chance(1, 2).then(|| Elastic { gap: 0, ..Elastic::new(options.nodes) });
     options.limits = Limits {
         append_bytes: 4 << 10,
         entry_bytes: 4 << 10,

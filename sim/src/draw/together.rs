@@ -13,8 +13,7 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
         return;
     }
     options.workload.journals = pick(chance, &[0, 0, 0, 0, 20, 50]);
-    let has_operator = options.elastic.as_ref().is_some_and(|it| it.gap > 0 && !it.only_joins);
-    if !has_operator || options.is_calm() || !chance.chance(1, 5) {
+    if !options.elastic.has_operator() || options.is_calm() || !chance.chance(1, 5) {
         return;
     }
     let_reshard(options);

@@ -18,7 +18,8 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     // A chain holds only if all its nodes and links return.
     let all_heal = !phases.core_only && !phases.lost_nodes && !phases.broken_links;
     let few_peers = chance.chance(2, 3) && all_heal;
-    options.older_node = chance.chance(1, 5) && may_fail && options.elastic.is_some();
+    options.older_node = chance.chance(1, 7) && may_fail;
+    options.first_level = (chance.chance(1, 8) && may_fail).then(|| chance.between(1, 15));
     options.echoes = echoes;
     options.few_peers = few_peers;
 }

@@ -181,11 +181,15 @@ impl Machines {
     }
 
     /// Why the ring has not come to rest in the healed core.
-    pub(crate) fn ring_unsettled(&self, options: &Options) -> Option<String> {
+    pub(crate) fn ring_unsettled(&self) -> Option<String> {
         // A lone node that accepts a loss may go back to an earlier ring.
-        let goes_back = self.nodes.len() == 1 && self.nodes[0].accepts_loss;
-        options.elastic.as_ref().filter(|_| !goes_back)?;
+        if self.nodes.len() == 1 && self.nodes[0].accepts_loss {
+            return None;
+        }
         let ring = self.rings.newest();
+        if !ring.is_ready() {
+            return Some(format!("the ring stays at level {}", ring.stored_level().0));
+        }
         for node in self.core().filter(|node| self.nodes[*node].up) {
             let id = NodeId(node as u32 + 1);
             let member = matches!(ring.member(id), Some((_, State::In | State::Draining)));
@@ -193,7 +197,7 @@ impl Machines {
                 return Some(format!("node {} has not joined epoch {}", id.0, ring.epoch().0));
             }
             let wrong = |it: &_| self.view(node, *it).is_some() != ring.holds(id, *it);
-            if let Some(partition) = self.all_partitions(options).find(wrong) {
+            if let Some(partition) = self.all_partitions().find(wrong) {
                 return Some(format!("partition {} lacks or keeps node {}", partition.0, id.0));
             }
         }
@@ -223,7 +227,7 @@ impl Machines {
         if let [dead] = nodes[..]
             && soon
             && stores.count() >= ring.factor().max(1)
-            && self.all_partitions(options).any(|id| ring.holds(dead, id))
+            && self.all_partitions().any(|id| ring.holds(dead, id))
         {
             return Some(format!("node {} is not replaced", dead.0));
         }

@@ -79,13 +79,12 @@ impl Machines {
         let unfit = |(node, machine): (usize, &Node)| {
             machine.damaged && !self.caught_up(node, options, checkers)
                 || machine.abandoned
-                || machine.alone
                 || self.seems_sole_voter(node)
         };
         !self.nodes.iter().enumerate().any(unfit)
-            && self.all_have_begun(options)
+            && self.all_have_begun()
             && self.has_spare_copies(options)
-            && !self.all_partitions(options).any(|id| has_overruled_voter(id, checkers))
+            && !self.all_partitions().any(|id| has_overruled_voter(id, checkers))
     }
 
     /// Whether each overruled voter in the core has a candidate there that it can vote for.
@@ -101,7 +100,7 @@ impl Machines {
     /// whether an old copy has been noticed, so that must report no damage either.
     fn caught_up(&self, node: usize, options: &Options, checkers: &Checkers) -> bool {
         let name = NodeId(node as u32 + 1);
-        let own = || self.all_partitions(options).filter(|id| self.rings.newest().holds(name, *id));
+        let own = || self.all_partitions().filter(|id| self.rings.newest().holds(name, *id));
         let votes = |id| self.view(node, id).is_some_and(|view| !view.damaged);
         let has_all = |(thread, state): (usize, &Thread)| {
             let found = self.replicas_on(&state.disk, name, EngineId(thread as u8), options);

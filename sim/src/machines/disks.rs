@@ -121,7 +121,7 @@ impl Context<'_> {
             };
             let queue = match work {
                 Work::Write { file, .. } | Work::Sync { file, .. } | Work::Remove(file)
-                    if self.syncs_overlap() && matches!(file, FileId::Snapshot { .. }) =>
+                    if matches!(file, FileId::Snapshot { .. }) =>
                 {
                     SNAPSHOTS
                 }
@@ -131,10 +131,6 @@ impl Context<'_> {
         }
         self.work(node, thread, SNAPSHOTS);
         self.wake_worker(node, thread);
-    }
-
-    fn syncs_overlap(&self) -> bool {
-        self.options.disk.snapshot_sync > 0
     }
 
     /// With [`Fsync::Always`], the moment of a write cannot be observed, so it happens at once.
@@ -172,7 +168,6 @@ impl Context<'_> {
 
     /// Carries out queued operations up to the next sync.
     fn work(&mut self, node: usize, thread: usize, queue: usize) {
-        let passes_syncs_on = queue == LOG && self.syncs_overlap();
         loop {
             let place = &mut self.machines.nodes[node].threads[thread];
             let queues = &mut place.worker.queues;
@@ -193,7 +188,7 @@ impl Context<'_> {
                     queues[queue].unwritten += zeros.end - zeros.start;
                     place.disk.pad(file, zeros);
                 }
-                Work::Sync { .. } if passes_syncs_on => {
+                Work::Sync { .. } if queue == LOG => {
                     queues[LOG_SYNCS].unwritten += mem::take(&mut queues[LOG].unwritten);
                     queues[LOG_SYNCS].waiting.push_back(work);
                     self.work(node, thread, LOG_SYNCS);

@@ -58,8 +58,6 @@ pub(crate) struct Node {
     pub(crate) first_boot: u32,
     /// Whether it is shutting down gracefully.
     pub(crate) retiring: bool,
-    /// Whether its settings list no other node.
-    pub(crate) alone: bool,
     /// Whether it knows that the ring of the founders is outdated.
     pub(crate) joined: bool,
     /// Whether it starts although its disk has lost data.
@@ -198,7 +196,6 @@ impl Node {
             has_hidden_loss: false,
             first_boot: 0,
             retiring: false,
-            alone: false,
             joined: false,
             accepts_loss: false,
         }

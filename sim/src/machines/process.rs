@@ -111,7 +111,6 @@ impl Machines {
 
     /// Gives a process the right settings from its next start on.
     pub(crate) fn restore_settings(&mut self, node: usize) {
-        self.nodes[node].alone = false;
         self.nodes[node].accepts_loss = false;
     }
 

@@ -11,50 +11,32 @@ use crate::machines::node::Input;
 use crate::machines::tracing::id_of;
 use crate::options::Options;
 
-const RELEASE_0_2: Level = Level(11);
-const RELEASE_0_3: Level = Level(12);
-const RELEASE_0_4: Level = Level(13);
-const RELEASE_0_5: Level = Level(14);
-const RELEASE_0_6: Level = Level(15);
-const RELEASE_0_7: Level = Level(16);
-
 /// The releases of a run.
 #[derive(Debug)]
 pub(crate) struct Releases {
     /// The engines that have begun the run with an older release, by node and thread.
     older: BTreeMap<(usize, usize), OlderEngine>,
-    /// The level of that release.
-    level: Level,
+    /// What node 1 announces until the founding, so that the first stored ring has that level.
+    first_level: Option<Level>,
     /// Whether a client has sent `RING UPGRADE`.
     is_upgrade_ordered: bool,
 }
 
 impl Releases {
-    /// The remainders of the seed choose the level and the nodes, so scenarios can choose too.
+    /// A remainder of the seed chooses the nodes, so scenarios can choose too.
     pub(super) fn new(options: &Options) -> Self {
-        let level = match options.seed % 10 {
-            1 => Level::FIRST,
-            5 => RELEASE_0_2,
-            3 => RELEASE_0_3,
-            4 => RELEASE_0_4,
-            8 => RELEASE_0_5,
-            2 | 7 => Level((options.seed / 5 % u64::from(RELEASE_0_7.0)) as u8),
-            9 => RELEASE_0_6,
-            // Most upgrades start from the last release.
-            _ => RELEASE_0_7,
-        };
-        let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
         // Without an older founder, the cluster is too new for an older node that joins.
         let founder = (options.seed % 7 != 6).then(|| options.founders() - 1);
         let nodes = founder.into_iter().chain([options.nodes - 1]).filter(|_| options.older_node);
         let places = nodes.flat_map(|node| (0..options.engines.into()).map(move |at| (node, at)));
-        let older = places.map(|place| (place, OlderEngine::new(id_of(place.0), level))).collect();
-        Self { older, level, is_upgrade_ordered: false }
+        let older = places.map(|place| (place, OlderEngine::new(id_of(place.0)))).collect();
+        let first_level = options.first_level.map(|level| Level(level as u8));
+        Self { older, first_level, is_upgrade_ordered: false }
     }
 
     /// Whether the run has had nodes from before release 0.3.0.
     pub(crate) fn were_mixed(&self) -> bool {
-        !self.older.is_empty() && self.level < RELEASE_0_3
+        false
     }
 
     /// A client sends a command.
@@ -65,10 +47,15 @@ impl Releases {
 
     /// Whether a founded cluster may rise to a level.
     pub(crate) fn allow(&self, level: Level) -> bool {
-        level <= RELEASE_0_3 || self.is_upgrade_ordered
+        level <= Level::LOWEST || self.is_upgrade_ordered
     }
 
     /// The level that a node announces.
+    pub(crate) fn announced_by(&self, node: NodeId) -> Level {
+        self.first_level.filter(|_| node == NodeId(1)).unwrap_or_else(|| self.level_of(node))
+    }
+
+    /// The highest level that a node speaks.
     pub(crate) fn level_of(&self, node: NodeId) -> Level {
         self.older.get(&(node.0 as usize - 1, 0)).map_or(Level::SPOKEN, OlderEngine::level)
     }
@@ -94,6 +81,17 @@ impl Context<'_> {
     /// From now on all nodes speak the newest level.
     pub(crate) fn upgrade_nodes(&mut self) {
         self.machines.releases.older.values_mut().for_each(OlderEngine::upgrade);
+        self.announce_levels();
+    }
+
+    /// The ring is founded. If that was as by an earlier release, all nodes are upgraded at once.
+    pub(crate) fn end_first_level(&mut self) {
+        if self.machines.releases.first_level.take().is_some() {
+            self.announce_levels();
+        }
+    }
+
+    fn announce_levels(&mut self) {
         for node in 0..self.machines.nodes.len() {
             for thread in 0..self.options.engines.into() {
                 self.machines.input(node, thread, Input::Addresses);

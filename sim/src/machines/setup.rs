@@ -40,10 +40,7 @@ pub(super) fn new_node(at: usize, options: &Options, chance: &mut Chance) -> Nod
 
 /// The rings of a cluster that has not started.
 pub(crate) fn first_rings(options: &Options, placement: &Placement) -> Rings {
-    let Some(elastic) = &options.elastic else {
-        assert!(options.eventual.is_empty(), "eventual keyspaces need a founded ring");
-        return Rings::new(Ring::fixed(placement), false);
-    };
+    let elastic = &options.elastic;
     // As in real clusters, founders know each other's zones and nothing else.
     let founder = |&node| Member { zone: elastic.member(node).zone, ..Member::new(node) };
     let settings = Settings { factor: elastic.factor, grace_s: elastic.grace_s, ..<_>::default() };
@@ -53,16 +50,10 @@ pub(crate) fn first_rings(options: &Options, placement: &Placement) -> Rings {
 }
 
 pub(crate) fn placement(options: &Options) -> Placement {
-    let nodes: Vec<_> = (1..=options.founders() as u32).map(NodeId).collect();
-    placement_of(&nodes, options, options.factor)
-}
-
-/// The placement that follows from settings with these nodes.
-pub(crate) fn placement_of(nodes: &[NodeId], options: &Options, factor: usize) -> Placement {
-    let zones = options.elastic.as_ref().map_or(u32::MAX, |elastic| elastic.zones);
-    let site = |&node: &NodeId| Site { node, weight: 100, zone: node.0 % zones };
-    let sites: Vec<_> = nodes.iter().map(site).collect();
-    Placement::first(&sites, options.partitions, factor)
+    let zones = options.elastic.zones;
+    let site = |node| Site { node: NodeId(node), weight: 100, zone: node % zones };
+    let sites: Vec<_> = (1..=options.founders() as u32).map(site).collect();
+    Placement::first(&sites, options.partitions, options.factor)
 }
 
 /// The checkers of a run that has not begun.
@@ -85,7 +76,7 @@ pub(crate) fn setup(options: &Options, placement: &Placement) -> Setup {
     let wall_ms = clocks.offset_ms * 2 + clocks.step_ms * 4 + frozen_ms * 2 + drift_ms + 2_000;
     Setup {
         nodes: options.nodes as u32,
-        moves: options.elastic.is_some(),
+        moves: true,
         replicas: partitions.map(|partition| placement.replicas(partition).to_vec()).collect(),
         clock_errors: ClockErrors { wall_ms, ppm },
         election_timeout: options.timing.election_timeout,

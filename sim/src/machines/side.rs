@@ -34,8 +34,7 @@ impl Machines {
                     machine.heard_at[other] < since
                 }
             };
-            !machine.alone
-                && !machine.retiring
+            !machine.retiring
                 && (0..self.nodes.len()).all(is_clear)
                 && self.engines_at(one).all(|it| it.ring().epoch() == ring.epoch())
         };

@@ -96,7 +96,6 @@ impl Machines {
             is_slow.then(|| format!("turns take {} ms", machine.turn_cost / MS)),
             machine.clock.is_frozen().then(|| "clock frozen".into()),
             drifts.then(|| format!("clock drifts by {} ppm", machine.clock.ppm())),
-            machine.alone.then(|| "settings list no other node".into()),
         ];
         links.map(link).into_iter().chain(others).flatten().collect()
     }

@@ -77,7 +77,7 @@ impl Machines {
 
     /// Whether every partition has committed something: its first leader needs the votes of all
     /// replicas.
-    pub(crate) fn all_have_begun(&self, options: &Options) -> bool {
+    pub(crate) fn all_have_begun(&self) -> bool {
         let commits = |partition: PartitionId| {
             let thread = self.engine_of(partition);
             let commit = |machine: &Node| {
@@ -85,7 +85,7 @@ impl Machines {
             };
             self.nodes.iter().filter_map(commit).any(|commit| commit > Index(0))
         };
-        self.all_partitions(options).all(commits)
+        self.all_partitions().all(commits)
     }
 
     pub(crate) fn has_core_majority(&self, partition: PartitionId, checkers: &Checkers) -> bool {
@@ -110,22 +110,16 @@ impl Machines {
         self.nodes[node].threads[self.engine_of(partition)].engine.as_ref()?.view(partition)
     }
 
-    /// All consensus partitions, with partition 0 if there is one.
-    pub(crate) fn all_partitions(
-        &self,
-        options: &Options,
-    ) -> impl Iterator<Item = PartitionId> + use<> {
+    /// All consensus partitions, with partition 0.
+    pub(crate) fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         let new = self.rings.newest().reshard().map(|reshard| reshard.to.each_partition());
-        let ring = options.elastic.as_ref().map(|_| PartitionId::RING);
-        ring.into_iter().chain(self.partitions()).chain(new.into_iter().flatten())
+        [PartitionId::RING].into_iter().chain(self.partitions()).chain(new.into_iter().flatten())
     }
 
     /// Whether every partition has several copies, and keeps them.
     pub(super) fn has_spare_copies(&self, options: &Options) -> bool {
-        options.elastic.as_ref().map_or(options.factor > 1, |elastic| {
-            let mut rows = self.rings.newest().rows();
-            elastic.least_factor > 1 && rows.all(|(_, row)| row.voters().len() > 1)
-        })
+        let may_lower_factor = options.elastic.has_operator() && options.elastic.least_factor == 1;
+        !may_lower_factor && self.rings.newest().rows().all(|(_, row)| row.voters().len() > 1)
     }
 
     /// Whether a node's own ring still calls it an only voter. Damage would then stop its start.

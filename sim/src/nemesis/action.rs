@@ -71,7 +71,6 @@ pub(crate) enum NodeFault {
     /// It loses power and never returns, if the others can do without it.
     Lost,
     Start,
-    StartAlone(Time),
     GracefulRestart,
     /// Its next process has another address.
     NewAddress,
@@ -129,7 +128,6 @@ impl Action {
                 _,
                 Of::Crash(span)
                 | Of::PowerCut(span)
-                | Of::StartAlone(span)
                 | Of::Ambush(span)
                 | Of::Pause(span)
                 | Of::Suspend(span)
@@ -185,7 +183,6 @@ impl NodeFault {
             Self::PowerCut(span) => format!("power-cut {node} {}", For(span)),
             Self::Lost => format!("power-cut {node} for ever"),
             Self::Start => format!("start {node}"),
-            Self::StartAlone(span) => format!("start-alone {node} {}", For(span)),
             Self::GracefulRestart => format!("graceful-restart {node}"),
             Self::NewAddress => format!("new-address {node}"),
             Self::Pause(span) => format!("pause {node} {}", For(span)),

@@ -17,8 +17,8 @@ impl Draw<'_> {
     /// Schedules the first ambush, the starts of the nodes that join, and the operator's work.
     pub(crate) fn schedule_changes(&mut self) {
         self.schedule_ambush(0);
-        let Some(elastic) = self.target.options().elastic.clone() else { return };
-        if !elastic.only_joins && elastic.gap > 0 {
+        let elastic = self.target.options().elastic.clone();
+        if elastic.has_operator() {
             self.later(1, FaultStep::Operate);
             self.schedule_settings();
             self.schedule_migrations();
@@ -27,7 +27,7 @@ impl Draw<'_> {
                 self.schedule_colocations();
             }
         }
-        for node in elastic.founders..self.target.machines().nodes.len() {
+        for node in self.target.options().founders()..self.target.machines().nodes.len() {
             let most = self.target.options().phases.faults / 2;
             let pause = 1 + self.target.chances().operator.up_to(most);
             self.hit_later(pause, node, NodeFault::Start);
@@ -124,7 +124,7 @@ impl Draw<'_> {
     /// The operator sends a command to some node. The ring may refuse it.
     pub(super) fn operate(&mut self) {
         let Context { options, machines, .. } = self.target.context();
-        let elastic = options.elastic.as_ref().expect("only such clusters have an operator");
+        let elastic = &options.elastic;
         let chance = &mut machines.chances.operator;
         let nodes = machines.nodes.len() as u64;
         let pause = 1 + chance.up_to(2 * elastic.gap);

@@ -90,8 +90,7 @@ impl Draw<'_> {
             | Fault::StaleAnswers
             | Fault::SlowCpu
             | Fault::RestartLoop
-            | Fault::GracefulRestart
-            | Fault::StartAlone => self.inject_process_fault(fault, node, span),
+            | Fault::GracefulRestart => self.inject_process_fault(fault, node, span),
             Fault::MemoryCorruption => self.hit(node, NodeFault::CorruptMemory),
             Fault::ForgottenVote => self.begin_forgotten_vote(),
             Fault::LeaseEnd => self.end_lease(),
@@ -272,7 +271,6 @@ impl Draw<'_> {
                 self.hit(node, NodeFault::SlowCpu(turn, span));
             }
             Fault::RestartLoop => self.restart_loop(node),
-            Fault::StartAlone => self.hit(node, NodeFault::StartAlone(span)),
             _ => self.hit(node, NodeFault::GracefulRestart),
         }
     }

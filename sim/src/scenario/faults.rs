@@ -33,7 +33,6 @@ impl Parser<'_> {
             "slow-syncs" => NodeFault::SlowSyncs(span(&self.word()?)?, lasts),
             "crash" => NodeFault::Crash(lasts),
             "power-cut" => NodeFault::PowerCut(lasts),
-            "start-alone" => NodeFault::StartAlone(lasts),
             "ambush" => NodeFault::Ambush(lasts),
             "pause" => NodeFault::Pause(lasts),
             "suspend" => NodeFault::Suspend(lasts),

@@ -177,7 +177,6 @@ impl Parser<'_> {
             "crash" => on_each(self.targets()?, |world, node| world.stop(node, Stop::Killed)),
             "power-cut" => on_each(self.targets()?, |world, node| world.stop(node, Stop::PowerCut)),
             "start" | "restart" => on_each(self.targets()?, applying(NodeFault::Start)),
-            "start-alone" => on_each([self.target()?], World::start_alone),
             "accept-loss" => on_each(self.targets()?, World::start_accepting_loss),
             "pause" => on_each([self.target()?], World::pause),
             "resume" => on_each([self.target()?], World::resume),

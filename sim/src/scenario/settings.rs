@@ -16,15 +16,13 @@ pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
             None => return Err(format!("`{word}` is not name=value")),
         }
     }
-    if options.elastic.is_some() && !has_timeline {
-        options.factor = options.factor.min(3);
-    }
     options.factor = options.factor.min(options.founders());
     let has = |start: &str| words.iter().any(|word| word.starts_with(start));
-    if let Some(elastic) = &mut options.elastic
-        && !(options.eventual.is_empty() || has_timeline || has("ring_factor="))
-    {
-        elastic.factor = has("factor=").then_some(options.factor);
+    // A timeline states all that its seed has drawn.
+    if !has_timeline && !has("factor=") {
+        options.factor = options.factor.min(3);
+    } else if !has_timeline && !has("ring_factor=") {
+        options.elastic.factor = Some(options.factor);
     }
     Ok(Action::Cluster { options: Box::new(options), has_timeline })
 }
@@ -32,11 +30,7 @@ pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
 /// Refuses settings that contradict each other.
 pub(super) fn check(options: &Options) -> Parsed<()> {
     let workload = &options.workload;
-    let is_fixed = options.elastic.is_none();
     let mistakes = [
-        (options.founders() > options.nodes, "a cluster has no more founders than nodes"),
-        (is_fixed && !options.eventual.is_empty(), "`eventual` needs `founders`"),
-        (is_fixed && workload.eventual.is_some(), "`eventual_clients` needs `founders`"),
         (workload.watchers > workload.clients, "a workload has no more watchers than clients"),
         (
             options.phases.long_split && workload.eventual.is_none(),

@@ -86,7 +86,7 @@ mod tests {
             assert_eq!(set(&mut defaults(), name, value), Err(error.into()));
         };
         check("size", "3", "unknown setting `size`");
-        check("zones", "2", "`founders` must come before `zones`");
+        check("limits_last", "2s", "`eviction` must come before `limits_last`");
         check("keys", "0", "`keys` is at least 1");
         check("tearing", "2", "expected on or off instead of `2`");
     }

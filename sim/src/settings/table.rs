@@ -7,7 +7,7 @@ use driftless_core::time::Span;
 use super::Value;
 use crate::fault::Fault;
 use crate::network::MOST_NODES;
-use crate::options::{Elastic, EventualWorkload, MOST_ENGINES, Options, Pressure};
+use crate::options::{EventualWorkload, MOST_ENGINES, Options, Pressure};
 use crate::queue::{MS, SECOND};
 
 /// The name of a setting, and how to read and change it.
@@ -98,27 +98,24 @@ const CLUSTER: &[Row] = &[
     row!("settings_differ", settings_differ),
     row!("few_peers", few_peers),
     row!("older_node", older_node),
+    row!("first_level", first_level),
     row!("echoes", echoes),
     special("eviction", |it| Some(it.pressure?.policy.show()), set_eviction),
     row!("limits_last", "eviction", pressure => period as Time),
 ];
 
 const RING: &[Row] = &[
-    special(
-        "founders",
-        |it| Some(it.elastic.as_ref()?.founders.show()),
-        |it, word| usize::read(word).map(|count| it.elastic = Some(Elastic::new(count.max(1)))),
-    ),
-    special("zones", |it| Some(it.elastic.as_ref()?.zones.show()), set_zones),
+    special("founders", |it| Some(it.founders().show()), set_founders),
+    special("zones", |it| Some(it.elastic.zones.show()), set_zones),
     row!("eventual", eventual),
-    row!("unequal", "founders", elastic => unequal),
-    row!("ring_factor", "founders", elastic => factor),
-    row!("least_factor", "founders", elastic => least_factor >= 1),
-    row!("grace_s", "founders", elastic => grace_s),
-    row!("only_joins", "founders", elastic => only_joins),
-    row!("operator_gap", "founders", elastic => gap as Time),
-    row!("calm", "founders", elastic => calm),
-    row!("reshards", "founders", elastic => reshards),
+    row!("unequal", elastic.unequal),
+    row!("ring_factor", elastic.factor),
+    row!("least_factor", elastic.least_factor >= 1),
+    row!("grace_s", elastic.grace_s),
+    row!("only_joins", elastic.only_joins),
+    row!("operator_gap", elastic.gap as Time),
+    row!("calm", elastic.calm),
+    row!("reshards", elastic.reshards),
 ];
 
 const LIMITS: &[Row] = &[
@@ -300,12 +297,18 @@ fn set_nodes(options: &mut Options, word: &str) -> Result<(), String> {
     let nodes = Some(usize::read(word)?).filter(|nodes| (1..=MOST_NODES).contains(nodes));
     options.nodes = nodes.ok_or(format!("a cluster has 1 to {MOST_NODES} nodes"))?;
     options.factor = options.nodes;
+    options.elastic.joiners = 0;
+    Ok(())
+}
+
+fn set_founders(options: &mut Options, word: &str) -> Result<(), String> {
+    let joiners = options.nodes.checked_sub(usize::read(word)?.max(1));
+    options.elastic.joiners = joiners.ok_or("a cluster has no more founders than nodes")?;
     Ok(())
 }
 
 fn set_zones(options: &mut Options, word: &str) -> Result<(), String> {
-    let elastic = options.elastic.as_mut().ok_or("`founders` must come before `zones`")?;
-    elastic.zones = u64::read(word)?.clamp(1, 8) as u32;
+    options.elastic.zones = u64::read(word)?.clamp(1, 8) as u32;
     Ok(())
 }
 

@@ -61,9 +61,6 @@ impl Candidate {
             _ = settings::set(&mut options, name, value);
         }
         let nodes = options.nodes;
-        if let Some(elastic) = &mut options.elastic {
-            elastic.founders = elastic.founders.min(nodes);
-        }
         options.factor = options.factor.min(options.founders());
         options.workload.watchers = options.workload.watchers.min(options.workload.clients);
         let within = |(at, action): &Step| Some((*at, among(nodes, action)?));

@@ -4,7 +4,6 @@
 use std::convert::Infallible;
 
 use driftless_core::command::connection::{Measured, Saves};
-use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{ClientId, Span, budget};
 
@@ -89,10 +88,7 @@ impl Driver {
         if options.workload.modelled == 0 {
             news.push(Report::Saves(Saves::default()));
         }
-        if self.chance.chance(1, 8) {
-            news.push(Report::Raise([Level::SECRETS, Level::SPOKEN][self.chance.index(2)]));
-        }
-        let zones = options.elastic.as_ref().map_or(1, |it| it.zones as usize);
+        let zones = options.elastic.zones as usize;
         if zones > 1 && self.chance.chance(1, 12) {
             news.push(Report::Zone(format!("z{}", self.chance.index(zones))));
         }

@@ -99,7 +99,6 @@ impl Modelled {
         };
         let chance = &mut chance;
         let mut generator = Generator::new(chance, admits);
-        generator.avoids_revised = options.older_node;
         if workload.documents {
             generator.add_documents(admits);
         }

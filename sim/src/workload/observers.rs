@@ -208,7 +208,6 @@ impl Observers {
             if options.workload.documents {
                 generator.add_documents(admits);
             }
-            generator.avoids_revised = options.older_node;
             generator
         });
         Self { generator, states: PerClient::default(), keys: 0, hot_keys: 0 }

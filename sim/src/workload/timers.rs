@@ -247,7 +247,7 @@ impl Timers {
 fn may_lack_level(clients: &Clients<'_>) -> bool {
     clients.machines.nodes.iter().flat_map(|node| &node.threads).any(|thread| {
         let level = thread.engine.as_ref().map(|engine| engine.ring().level());
-        level.map_or(clients.options.older_node, |level| level < Level::RELEASE_0_5)
+        level.is_some_and(|level| level < Level::RELEASE_0_5)
     })
 }
 

@@ -111,7 +111,7 @@ impl World {
         self.nemesis.late_messages.end_late_messages();
         self.upgrade_older_node();
         let damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
-        let begun = self.machines.all_have_begun(&self.options);
+        let begun = self.machines.all_have_begun();
         if self.options.phases.core_only && begun && !damaged {
             abandon_some(self);
         }
@@ -178,7 +178,7 @@ impl World {
                 && self.machines.has_core_candidate(partition, &self.checkers)
                 && self.corruption.has_right_copy(partition, &self.machines)
         };
-        let can = self.machines.all_partitions(&self.options).all(works)
+        let can = self.machines.all_partitions().all(works)
             && self.machines.has_eventual_copies();
         self.machines.nodes[node].abandoned = was_abandoned;
         can
@@ -229,7 +229,7 @@ impl World {
             return;
         }
         if let Some(what) = self.unsettled() {
-            let moves = self.machines.ring_unsettled(&self.options).as_ref() == Some(&what);
+            let moves = self.machines.ring_unsettled().as_ref() == Some(&what);
             let eventual = self.machines.eventual_unsettled().filter(|(_, why)| *why == what);
             let usual = if moves { rings::AT_REST } else { liveness::LIVENESS };
             return self.report_violation(eventual.map_or(usual, |(checker, _)| checker), what);
@@ -300,10 +300,10 @@ impl World {
         }
         let corrupted = || self.corruption.still_corrupted(&self.machines);
         self.machines
-            .all_partitions(&self.options)
+            .all_partitions()
             .find_map(|partition| self.machines.unsettled_partition(partition, &self.checkers))
             .or_else(|| Some(self.machines.eventual_unsettled()?.1))
-            .or_else(|| self.machines.ring_unsettled(&self.options))
+            .or_else(|| self.machines.ring_unsettled())
             .or_else(corrupted)
     }
 }

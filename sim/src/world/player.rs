@@ -126,7 +126,7 @@ impl Player<'_, '_> {
 
     /// The highest level that each node announces.
     fn levels(&self) -> Vec<(NodeId, Level)> {
-        self.addresses.iter().map(|it| (it.node, self.releases.level_of(it.node))).collect()
+        self.addresses.iter().map(|it| (it.node, self.releases.announced_by(it.node))).collect()
     }
 
     fn receive(&mut self, from: NodeId, bytes: Vec<u8>) {

@@ -1,7 +1,5 @@
 //! Processes start, recover and stop.
 
-use std::sync::Arc;
-
 use driftless_core::config::{EngineConfig, Fsync, Timing};
 use driftless_core::ids::Keyspace;
 use driftless_core::placement::KeyspaceSet;
@@ -16,7 +14,6 @@ use crate::disk::Cut;
 use crate::generate::KEYSPACES;
 use crate::machines::chances::Concern;
 use crate::machines::node::Input;
-use crate::machines::setup::placement_of;
 use crate::queue::SECOND;
 use crate::rare::Rare;
 use crate::trace::{Kind, Party, Process, tell};
@@ -80,19 +77,16 @@ impl World {
             ^ (thread as u64) << 40
             ^ u64::from(machine.boot) << 8;
         let now: Now = machine.turn_time(self.machines.now);
-        let alone = machine.alone.then(|| Arc::new(placement_of(&[config.node], &self.options, 1)));
-        let placement = alone.as_ref().unwrap_or(&self.machines.placement);
+        let placement = &self.machines.placement;
         let state = &mut machine.threads[thread];
         state.disk.open();
         let listing = state.disk.written_listing();
         let seed = Seed::from_number(number);
         state.shared_sent.clear();
-        let mut recovery = Recovery::new(config, placement, seed, &listing);
-        if let Some(elastic) = &self.options.elastic {
-            let first = self.machines.rings.first().clone();
-            let first = if machine.joined { first.for_newcomer() } else { first };
-            recovery = recovery.with_ring(first, elastic.member(NodeId(node as u32 + 1)));
-        }
+        let first = self.machines.rings.first().clone();
+        let first = if machine.joined { first.for_newcomer() } else { first };
+        let me = self.options.elastic.member(config.node);
+        let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
         let mut refused = None;
         let mut pieces = Chance::new(seed, PIECES);
         while let Some(file) = recovery.wants() {
@@ -140,8 +134,6 @@ impl World {
         let mut config = self.machines.engine_config(node, thread, &self.options);
         config.budget = within_budget::limit(within_budget::of_process(limits), limits);
         config.clients = self.machines.client_settings(node, &self.options);
-        config.syncs_overlap = self.options.disk.snapshot_sync > 0;
-        config.reads_files = config.syncs_overlap;
         config.shares_from = limits.shares_entries.then_some(SHARES_FROM);
         // Other leases keep their length, so that faults can aim at their end.
         config.shortest_lease =
@@ -161,12 +153,6 @@ impl World {
         if std::mem::take(&mut self.options.older_node) {
             context!(self).upgrade_nodes();
         }
-    }
-
-    /// Starts a process whose settings list no other node.
-    pub fn start_alone(&mut self, node: usize) {
-        self.machines.nodes[node].alone = true;
-        self.start(node);
     }
 
     /// Starts a process with `--accept-loss`.

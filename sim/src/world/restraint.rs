@@ -59,7 +59,7 @@ fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
         Some((id, NodeId(leader as u32 + 1)))
     };
     world.leader_stays =
-        LeaderStays::new(world.machines.all_partitions(&world.options).filter_map(stays).collect());
+        LeaderStays::new(world.machines.all_partitions().filter_map(stays).collect());
     world.note_handovers();
     world.counts.coverage.reach(Situation::FollowerTroubled);
     world.trace.note(world.machines.now, format_args!("the follower n{} is troubled", node + 1));

@@ -26,6 +26,9 @@ impl World {
         if ring.epoch() <= before.epoch() {
             return;
         }
+        context!(self).end_first_level();
+        let is_ready = !before.is_ready() && ring.is_ready();
+        Rare::OldRingRises.count_if(is_ready && before.epoch().0 > 0);
         let rises = before.level() < Level::SPOKEN && ring.level() == Level::SPOKEN;
         Rare::UpgradedAmidFaults.count_if(rises && self.machines.faulty && before.epoch().0 > 0);
         let level = ring.level();

@@ -59,7 +59,7 @@ fn seeds_draw_each_setting_and_scale_each_limit_down() {
     seeds.clone().for_each(|options| values.add(&World::new(options).core_settings()));
     // The operator changes the settings of the ring during a run.
     let operated = seeds.filter(|options| {
-        let has_operator = options.elastic.as_ref().is_some_and(|it| it.gap > 0 && !it.only_joins);
+        let has_operator = options.elastic.has_operator();
         has_operator && options.workload.ack == Ack::All
     });
     for options in operated {

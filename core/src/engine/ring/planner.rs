@@ -188,7 +188,7 @@ impl Planner {
 /// The sender of a raise has checked the members, but not the nodes that join in the same entry.
 fn drop_raises_above_joiners(changes: &mut Vec<Change>, context: &Context<'_>) {
     let levels = changes.iter().filter_map(|change| match change {
-        Change::Join(member) => Some(context.level_of(member.node).unwrap_or(Level::FIRST)),
+        Change::Join(member) => Some(context.level_of(member.node).unwrap_or(Level::LOWEST)),
         _ => None,
     });
     if let Some(lowest) = levels.min() {

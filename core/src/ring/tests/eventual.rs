@@ -41,7 +41,7 @@ fn founders_give_eventual_keyspaces_partitions_of_their_own() {
     let firsts = [0, 1, 3, 16].map(|it| ring.partitioning_for(Keyspace(it)).first().0);
     assert_eq!(firsts, [3, 1, 3, 1]);
     assert_eq!(ring.settings().ack[..2], [Ack::Reachable, Ack::Majority]);
-    assert_eq!(ring.level(), Level::EVENTUAL);
+    assert_eq!(ring.stored_level(), Level::EVENTUAL);
     assert_eq!(eventual_rows(&ring).filter(|(_, row)| row.reached).count(), 2);
     assert_eq!(Some(ring.partitioning_of(PartitionId(4))), ring.eventual_partitioning());
     assert!(!ring.has_dropped(PartitionId(4)) && !ring.has(PartitionId(5)));

@@ -1,6 +1,5 @@
 //! Clients that manage the users of the cluster, and log in as one of them.
 
-use driftless_core::ring::Level;
 
 use crate::check::Moment;
 use crate::check::acl_enforced::CarriedOut;
@@ -20,16 +19,11 @@ pub(super) fn send_user_command(client: usize, clients: &mut Clients<'_>) {
     let password = format!("p{}", chance.up_to(1));
     let added = format!(">{password}");
     let removed = format!("<{password}");
-    // Older nodes do not know these commands.
-    let newer = ["-slowlog", "-xadd", "-ring|upgrade"][usize::from(number)];
-    let level = clients.machines.rings.newest().level();
-    let is_mixed = clients.options.older_node && (Level::EVENTUAL..Level::SPOKEN).contains(&level);
     let (words, on_answer): (&[&str], _) = match chance.up_to(9) {
         0 | 1 => (&["ACL", "SETUSER", &user, "on", &added, "~*", "+@all"], OnAnswer::Nothing),
         2 => (&["ACL", "SETUSER", &user, &removed, "-@write"], OnAnswer::Nothing),
         3 => (&["ACL", "SETUSER", &user, "off", "resetpass"], OnAnswer::Nothing),
         4 => (&["ACL", "DELUSER", &user], OnAnswer::Nothing),
-        5 if is_mixed => (&["ACL", "SETUSER", &user, newer], OnAnswer::Nothing),
         5 => (&["ACL", "USERS"], OnAnswer::Nothing),
         6 => (&["RESET"], OnAnswer::LoggedIn(None)),
         _ => (&["AUTH", &user, &password], OnAnswer::LoggedIn(Some(number))),

@@ -1,7 +1,6 @@
 //! Carries out actions. Nothing here depends on whether the nemesis has drawn them or a scenario
 //! states them, so the actions of a seed repeat its run.
 
-use driftless_core::{Index, PartitionId};
 
 use crate::coverage::Situation;
 use crate::machines::chances::Actor;
@@ -64,7 +63,6 @@ impl World {
                 self.restore_settings(node);
                 self.start(node);
             }
-            NodeFault::StartAlone(span) => self.start_as_if_alone(node, span),
             NodeFault::GracefulRestart => self.retire_and_restart(node),
             NodeFault::NewAddress => self.machines.address_book.change_at_start(node),
             NodeFault::Pause(span) => self.pause_for(node, span),
@@ -120,7 +118,7 @@ impl World {
 
     fn lose_node(&mut self, node: usize) {
         let is_damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
-        if !is_damaged && self.machines.all_have_begun(&self.options) && self.abandon(node) {
+        if !is_damaged && self.machines.all_have_begun() && self.abandon(node) {
             self.stop(node, Stop::PowerCut);
             self.counts.coverage.reach(Situation::NodeLost);
         }
@@ -130,26 +128,6 @@ impl World {
     pub fn retire_and_restart(&mut self, node: usize) {
         self.retire(node);
         self.begin(Effect::Retiring(node, self.machines.now + 2_000 * MS), 10 * MS);
-    }
-
-    /// Restarts a process with settings that list no other node. Only its log can correct that, so
-    /// it must have one for each partition.
-    fn start_as_if_alone(&mut self, node: usize, span: Time) {
-        let machine = &self.machines.nodes[node];
-        let holds =
-            |id: PartitionId| self.machines.view(node, id).is_some_and(|it| it.durable > Index(0));
-        let is_known =
-            self.options.factor == self.machines.nodes.len() && self.partitions().all(holds);
-        if is_known
-            && machine.up
-            && !machine.damaged
-            && !machine.alone
-            && self.machines.nodes.len() > 1
-        {
-            self.stop(node, Stop::Killed);
-            self.start_alone(node);
-            self.begin(Effect::Alone(node), span);
-        }
     }
 
     /// Changes the rate of a monotonic clock for a while, unless it is changed already.

@@ -3,6 +3,7 @@
 use driftless_core::PartitionId;
 use driftless_core::config::Fsync;
 
+use crate::options::Elastic;
 use crate::coverage::Situation;
 use crate::disk::Damage;
 use crate::queue::Time;
@@ -28,13 +29,17 @@ impl World {
     fn may_damage_second(&self, node: usize) -> bool {
         let options = &self.options;
         let others = self.machines.nodes.iter().enumerate().filter(|(other, _)| *other != node);
-        let is_plain = options.elastic.is_none() && options.fsync == Fsync::Always;
-        is_plain
-            && options.factor >= 5
+        let ring = self.machines.rings.newest();
+        let Elastic { gap, joiners, grace_s, .. } = options.elastic;
+        let keeps_its_nodes = gap == 0 && joiners == 0 && grace_s == Elastic::default().grace_s;
+        keeps_its_nodes
+            && options.fsync == Fsync::Always
+            && ring.is_settled()
+            && ring.rows().all(|(_, row)| row.voters().len() >= 5)
             && self.corruption.is_empty()
             && others.filter(|(_, machine)| machine.damaged).count() == 1
-            && !self.machines.nodes.iter().any(|machine| machine.abandoned || machine.alone)
-            && self.machines.all_have_begun(&self.options)
+            && !self.machines.nodes.iter().any(|machine| machine.abandoned)
+            && self.machines.all_have_begun()
     }
 
     /// Counts a completed repair.

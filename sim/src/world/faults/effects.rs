@@ -56,8 +56,6 @@ pub(crate) enum Effect {
     Drifting(usize, i64),
     /// A node is shutting down gracefully, and stops at this time at the latest.
     Retiring(usize, Time),
-    /// The settings of a process list no other node.
-    Alone(usize),
 }
 
 impl World {
@@ -140,10 +138,6 @@ impl World {
                 self.machines.nodes[node].clock.thaw(now);
             }
             Effect::Drifting(node, usual) => self.drift(node, usual),
-            Effect::Alone(node) => {
-                self.restore_settings(node);
-                self.stop_for(node, Stop::Killed, MS);
-            }
             Effect::Cut(_)
             | Effect::Hold(_)
             | Effect::Slow(_)

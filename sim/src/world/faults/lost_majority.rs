@@ -1,7 +1,7 @@
 //! Most nodes lose their disks, and an operator has started all with `--accept-loss`.
 
 use driftless_core::rng::{Chance, Seed};
-use driftless_core::{NodeId, PartitionId};
+use driftless_core::PartitionId;
 
 use crate::check::liveness;
 use crate::disk::Damage;
@@ -26,7 +26,6 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
     // If all first keepers of the ring were empty, they might found another cluster.
     let founders = world.machines.rings.first().row(PartitionId::RING).target;
-    let founders = if world.options.elastic.is_some() { founders } else { &[NodeId(1)] };
     let survivor = founders[chance.index(founders.len())].0 as usize - 1;
     write_while_nodes_drop_out(world, chance);
     let mut lost = Vec::new();

@@ -24,7 +24,7 @@ pub(in crate::world) fn restore_disk(world: &mut World) {
     world.start(node);
     world.run_until(world.machines.now + SECOND);
     let is_at_rest = world.run_while(world.machines.now + RECOVERS, |world| {
-        world.machines.ring_unsettled(&world.options).is_none()
+        world.machines.ring_unsettled().is_none()
     });
     if is_at_rest && world.machines.may_damage(&world.options, &world.checkers) {
         world.stop(node, Stop::PowerCut);

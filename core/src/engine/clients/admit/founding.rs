@@ -1,9 +1,10 @@
 //! All data commands wait here for the founded ring. Only that ring says where their keys
-//! lie, and which features the cluster has.
+//! lie, and which features the cluster has. If an earlier release has stored it, consensus commands
+//! also wait until it has risen to [`Level::LOWEST`].
 
 use core::fmt;
 
-use crate::command::Scope;
+use crate::command::{CommandId, Scope};
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::eventual::is_founded;
@@ -16,6 +17,8 @@ const REFUSES_FOR: Span = Span::millis(1_000);
 /// The most founders that an error names.
 const MOST_NAMED: usize = 3;
 
+const REMOVE: CommandId = CommandId::named("ring|remove");
+
 /// The wait that all data commands of an engine share.
 #[derive(Debug, Default)]
 pub(super) struct Founding {
@@ -26,18 +29,20 @@ impl Founding {
     /// A data command waits, and is refused if the ring has not come in time.
     #[inline(always)]
     pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
-        if is_founded(context.ring) { Ok(()) } else { self.hold(command, context) }
+        if context.ring.is_ready() { Ok(()) } else { self.hold(command, context) }
     }
 
     #[cold]
     fn hold(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
-        let needs_no_data = matches!(
-            command.spec.scope,
-            Scope::Connection | Scope::Unsubscribe(_) | Scope::WriteRing
-        );
-        // Only the founded ring tells whether this level still needs an upgrade.
-        let needs_level = command.spec.level >= Level::RELEASE_0_7;
-        if needs_no_data && !needs_level {
+        let is_founded = is_founded(context.ring);
+        let goes_on = match command.spec.scope {
+            // Only the founded ring tells whether this level still needs an upgrade.
+            _ if command.spec.level >= Level::RELEASE_0_7 && !is_founded => false,
+            Scope::Connection | Scope::Unsubscribe(_) => true,
+            Scope::WriteRing => !is_founded || command.spec.id == REMOVE,
+            _ => is_founded && command.eventual.is_some(),
+        };
+        if goes_on {
             return Ok(());
         }
         let now = context.now.mono;
@@ -52,19 +57,21 @@ pub(in crate::engine::clients) fn awaits_founding(context: &Context<'_>) -> bool
     !is_founded(context.ring) && !context.ring.is_for_newcomer()
 }
 
-/// The founders that an engine does not hear.
+/// The members that an engine does not hear while its ring is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine::clients) struct Missing {
     /// The lowest numbers. Each verdict has room for them, so they are short.
     first: [u16; MOST_NAMED],
     count: u16,
+    is_founded: bool,
 }
 
 impl Missing {
     #[cold]
     pub(in crate::engine::clients) fn of(context: &Context<'_>) -> Self {
-        assert!(!is_founded(context.ring), "only the first ring lists the founders alone");
-        let mut missing = Self { first: [0; MOST_NAMED], count: 0 };
+        assert!(!context.ring.is_ready(), "a ready ring waits for nobody");
+        let is_founded = is_founded(context.ring);
+        let mut missing = Self { first: [0; MOST_NAMED], count: 0, is_founded };
         let others = context.ring.nodes().filter(|it| *it != context.config.node);
         for node in others.filter(|it| !context.peers.alive(*it)) {
             if let Some(place) = missing.first.get_mut(usize::from(missing.count)) {
@@ -77,7 +84,12 @@ impl Missing {
 
     /// Replies with an error of this code.
     pub(super) fn put(self, code: &str, reply: &mut Reply<'_>) {
-        reply.error_format(format_args!("{code} the cluster is still being founded{self}"));
+        let state = if self.is_founded {
+            "has yet to upgrade its data from an earlier release"
+        } else {
+            "is still being founded"
+        };
+        reply.error_format(format_args!("{code} the cluster {state}{self}"));
     }
 }
 

@@ -30,8 +30,8 @@ pub(crate) struct OlderEngine {
 }
 
 impl OlderEngine {
-    pub(crate) fn new(node: NodeId, level: Level) -> Self {
-        Self { decoder: Decoder::new(node, level.0), read: BTreeMap::new() }
+    pub(crate) fn new(node: NodeId) -> Self {
+        Self { decoder: Decoder::new(node, Level::LOWEST.0), read: BTreeMap::new() }
     }
 
     /// The level that its node announces.
