@@ -59,10 +59,6 @@ pub struct EngineConfig {
     /// The shares of the recovery and the engine: see [`Budget::of_engine`]. By default, only the
     /// limits of the configuration hold.
     pub budget: Budget,
-    /// Whether a sync of the log, a sync of a snapshot and a report may be in flight at once. The
-    /// driver may finish them in any order, and a report then waits only for earlier writes of
-    /// segments. By default, there is one at a time.
-    pub syncs_overlap: bool,
     /// The bytes of a channel and its message from which subscribers get them as one
     /// [`SharedPart`](crate::SharedPart) of their replies. The driver must then report
     /// [`Turn::shared_sent`](crate::Turn::shared_sent). `None`: each subscriber gets a copy.
@@ -76,9 +72,6 @@ pub struct EngineConfig {
     /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that
     /// ends before it is damaged. `None`: a lost end passes for a torn tail.
     pub synced_end: Option<SyncedEnd>,
-    /// Whether the driver answers each [`DiskRead`](crate::DiskRead). Leaders then feed lagging
-    /// followers from their files. By default, they use only their memory.
-    pub reads_files: bool,
     /// Whether the recovery goes on with all readable data, as it does with
     /// [`Self::accept_loss`]. This allows no unclean election.
     pub salvages: bool,
@@ -124,12 +117,12 @@ impl EngineConfig {
             server: Server::default(),
             accept_loss: false,
             budget: Budget::default(),
-            syncs_overlap: true,
+
             shares_from: None,
             clients: None,
             shortest_lease: None,
             synced_end: None,
-            reads_files: true,
+
             salvages: false,
             ordered_keyspaces: KeyspaceSet::default(),
         }

@@ -88,8 +88,6 @@ pub enum Event {
     /// A replica has committed other entries than its leader, at this index or the next one: their
     /// histories differ.
     Contradicted { partition: PartitionId, node: NodeId, index: Index },
-    /// The log names other nodes for this partition than the settings. Majorities follow the log.
-    OtherVoters { partition: PartitionId },
     /// The keys of this replica have changed in memory. It answers no command until they are
     /// replaced.
     Corrupt { partition: PartitionId },

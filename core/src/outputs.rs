@@ -53,7 +53,7 @@ pub struct Outputs {
     pub passed: Vec<(EngineId, WorkDone)>,
     /// Disk work. Order binds per file.
     pub disk: DiskBatch,
-    /// A read to carry out. There is none without [`crate::config::EngineConfig::reads_files`].
+    /// A read to carry out.
     pub read: Option<DiskRead>,
     /// The latest flush that a consensus replica has applied. No disk work of an earlier turn has
     /// removed a file that it takes to undo it.
@@ -513,8 +513,8 @@ pub enum DiskOp {
         token: SyncToken,
     },
     /// Report `token` once all earlier operations are done. Their bytes then survive the end of
-    /// this process, but perhaps not a loss of power. See also
-    /// [`crate::config::EngineConfig::syncs_overlap`].
+    /// this process, but perhaps not a loss of power. It waits only for earlier writes of
+    /// segments. A report, a sync of the log and one of a snapshot may end in any order.
     Report {
         /// Handed back through [`crate::Turn::disk_synced`].
         token: SyncToken,

@@ -4,6 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use crate::link::LAST_RELEASE;
+
 /// The reason why a node cannot start or continue.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
@@ -126,6 +128,16 @@ pub enum NodeError {
     FoundedAgain {
         /// Address of a node of the older cluster.
         peer: SocketAddr,
+    },
+    /// A peer runs a release that cannot share a cluster with this one.
+    #[error(
+        "the node at {address} runs a release before {LAST_RELEASE}, which cannot share a cluster \
+         with this one: stop all nodes and then upgrade them, or go through {LAST_RELEASE}. \
+         Nothing has changed here"
+    )]
+    TooOld {
+        /// Address of that peer.
+        address: SocketAddr,
     },
     /// This founder has drawn another secret of the hashes than a peer, and has stored no keys yet.
     /// Its data directory now has the secret of the peer.

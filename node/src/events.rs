@@ -96,9 +96,6 @@ events! {
     Event::Outlived { life, later } =>
         WARN "the log has writes of a later run of this node than the data directory: the directory is \
               an older copy" life later;
-    Event::OtherVoters { partition } =>
-        ERROR "the log names other nodes for this partition than the settings, and the log decides: start \
-               with the total-nodes, replication-factor and zones that made this data directory" partition;
     Event::Born { partition } => DEBUG "a new partition begins" partition;
 
     // Replication.
@@ -469,7 +466,7 @@ mod tests {
     /// All lines that are logged, and all recent events.
     fn reported(report: impl FnOnce(&NodeStatus)) -> (Vec<String>, Vec<String>) {
         let shared = Settings::check(&Flags::default()).unwrap().shared;
-        let ring = driftless_core::ring::Ring::fixed(&placement(&shared));
+        let ring = driftless_core::ring::Ring::of_equals(&placement(&shared));
         let status = NodeStatus::new(NodeId(1), ring, 1);
         let log = Buffer::default();
         let writer = log.clone();

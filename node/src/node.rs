@@ -33,6 +33,7 @@ use crate::disk::{Disks, Found, Keeping, note_on_files_of_redis};
 use crate::error::NodeError;
 use crate::gossip::Gossip;
 use crate::inbox::{Inbox, Note};
+use crate::link::Discovered;
 use crate::link::{Addresses, Links};
 use crate::local_client::LocalClients;
 use crate::net::{self, BoundPort, Datagrams};
@@ -253,7 +254,10 @@ impl Node {
             checked => checked?,
         }
         cluster.seeds.extend(kept);
-        let (silent, found) = self.links.discover(&cluster.seeds).await;
+        let Discovered { silent, found, too_old } = self.links.discover(&cluster.seeds).await;
+        if let Some(address) = too_old.filter(|_| !directory.has_risen) {
+            return Err(NodeError::TooOld { address });
+        }
         self.links.listen_for_members().await;
         // A peer may be given by the address of any of its doors. Its answer names the right one.
         cluster.seeds = silent.iter().copied().chain(found).collect();

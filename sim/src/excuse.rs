@@ -102,8 +102,6 @@ crate::tally::counted! {
         RecordUnseen,
         /// A backup has the eventual key that memory corruption hits.
         CorruptibleKey,
-        /// A string lost to another type before the cluster had the level of release 0.4.
-        FloorBeforeUpgrade,
         /// A record has the same time as a string that lost to another type.
         TiedWithFloor,
         /// A refused write is committed while its key may be locked, or an eviction spares a
@@ -135,8 +133,6 @@ crate::tally::counted! {
         RepairAmidChanges,
         /// An eventual replica was amid a long change, or has lost its disk.
         ReplicaUnseen,
-        /// A record outlives a deadline that was set while a replica had an older level.
-        ExpiryBeforeUpgrade,
         /// An undo fails for a flush that each partition has logged on its own.
         FlushBeforeUpgrade,
         /// An undo fails for a burst of flushes, and some replica has got a snapshot.

@@ -149,10 +149,6 @@ crate::tally::counted! {
         UnblockedAcrossNodes,
         /// One of these two commands misses a node.
         KillMissedNode,
-        /// A command on a document is refused until the upgrade.
-        DocumentAboveLevel,
-        /// A command on a document succeeds in a cluster that has been upgraded.
-        DocumentAfterUpgrade,
         /// A command on a document succeeds during a resharding.
         DocumentInResharding,
         /// A leader evicts a document.

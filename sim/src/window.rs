@@ -189,7 +189,7 @@ fn may_await_first_ttl(leader: &ReplicaView<'_>) -> bool {
 }
 
 fn is_unfounded(ring: &Ring) -> bool {
-    ring.epoch() == Epoch(0) && !ring.is_fixed()
+    ring.epoch() == Epoch(0)
 }
 
 fn migrates(ring: &Ring) -> bool {

@@ -17,7 +17,6 @@ mod texts;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 
 use driftless_core::bytes::{Reader, put_u32};
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
@@ -27,6 +26,7 @@ use driftless_core::engine::describe_frames;
 use driftless_core::outputs::DiskBatch;
 use driftless_core::placement::{KeyspaceSet, Partitioning, Placement, Site};
 use driftless_core::resp::{ArgsBuffer, Parsed, Reply, parse};
+use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::store::{Store, Type, Version};
 use driftless_core::wal::{Beginning, Identity, Wal, WalRecovery};
@@ -230,11 +230,11 @@ fn sync_of(op: &DiskOp) -> Option<driftless_core::SyncToken> {
 fn engine(node: u32) -> (Engine, Outputs, Now) {
     let site = |node| Site { node: NodeId(node), weight: 100, zone: 0 };
     let sites: Vec<Site> = (1..=3).map(site).collect();
-    let placement = Arc::new(Placement::first(&sites, 4, 3));
+    let first = (Ring::of_equals(&Placement::first(&sites, 4, 3)), Member::new(NodeId(node)));
     let config = EngineConfig::new(ClusterId(7), NodeId(node));
     let now = Now { mono: Instant(1), wall: WALL };
     let mut out = Outputs::default();
-    let recovery = Recovery::new(config, &placement, Seed::from_number(u64::from(node)), &[]);
+    let recovery = Recovery::new(config, first, Seed::from_number(u64::from(node)), &[]);
     let engine = recovery.finish(now, &mut out).expect("an empty disk is no error");
     (engine, out, now)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::{ArgsBuffer, Parsed, parse};
-use driftless_core::ring::{Member, Ring};
+use driftless_core::ring::{Level, Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, DiskOp, Engine, Instant, NodeId, Now, Outputs, PartitionId,
@@ -50,7 +50,10 @@ impl World {
         let nodes = (1..=NODES).map(|node| Node::new(node, &placement, eventual, now)).collect();
         let mut world = Self { nodes, placement, now, args: ArgsBuffer::default() };
         for _ in 0..200_000 {
-            let is_filled = |node: &Node| node.engine.eventual_views().all(|view| view.filled);
+            let is_filled = |node: &Node| {
+                node.engine.ring().is_ready()
+                    && node.engine.eventual_views().all(|view| view.filled)
+            };
             if world.leaders().is_some_and(|leaders| world.as_placed(&leaders))
                 && world.nodes.iter().all(is_filled)
             {
@@ -67,8 +70,9 @@ impl World {
     pub(crate) fn leaders(&self) -> Option<Vec<usize>> {
         let leader = |partition: PartitionId| {
             self.nodes.iter().position(|node| {
-                let view = node.engine.view(partition).expect("every node holds every partition");
-                view.role == Role::Leader && view.commit == view.last && view.last.0 > 0
+                node.engine.view(partition).is_some_and(|view| {
+                    view.role == Role::Leader && view.commit == view.last && view.last.0 > 0
+                })
             })
         };
         self.placement.each_partition().map(leader).collect()
@@ -149,12 +153,8 @@ impl World {
 impl Node {
     fn new(node: u32, placement: &Arc<Placement>, eventual: KeyspaceSet, now: Now) -> Self {
         let config = EngineConfig::new(ClusterId(7), NodeId(node));
-        let mut recovery =
-            Recovery::new(config, placement, Seed::from_number(u64::from(node)), &[]);
-        if !eventual.is_empty() {
-            let ring = Ring::fixed(placement).with_eventual(eventual);
-            recovery = recovery.with_ring(ring, Member::new(NodeId(node)));
-        }
+        let first = (Ring::of_equals(placement).with_eventual(eventual), Member::new(NodeId(node)));
+        let recovery = Recovery::new(config, first, Seed::from_number(u64::from(node)), &[]);
         assert_eq!(recovery.wants(), None, "an empty disk has nothing to read");
         let mut out = Outputs::default();
         let mut engine = recovery.finish(now, &mut out).expect("an empty disk is valid");
@@ -165,6 +165,7 @@ impl Node {
         for token in synced.drain(..) {
             turn.disk_synced(token);
         }
+        turn.levels(&Vec::from_iter((1..=NODES).map(|node| (NodeId(node), Level::SPOKEN))));
         for client in 0..CLIENTS {
             turn.client_opened(ClientId(client));
         }

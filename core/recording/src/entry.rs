@@ -1,12 +1,10 @@
 //! The entries of a recording, and their encoding.
 
-use std::sync::Arc;
-
 use bincode::config::{self, Config};
 use driftless_core::bytes::Malformed;
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::EngineConfig;
-use driftless_core::placement::{Colocation, Placement};
+use driftless_core::placement::Colocation;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{FileId, Now, Recovery};
@@ -120,7 +118,7 @@ pub struct EngineStart {
     pub(crate) config: EngineConfig,
     /// The settings of the server. The configuration has names that serde cannot restore.
     settings: Vec<(String, String)>,
-    placement: Placement,
+
     ring: Vec<u8>,
     /// The encoding of a ring leaves these out.
     is_newcomer: bool,
@@ -132,11 +130,11 @@ pub struct EngineStart {
 }
 
 impl EngineStart {
-    /// Takes the arguments of [`Recovery::new`] and [`Recovery::with_ring`].
+    /// Takes the arguments of [`Recovery::new`] .
     pub fn new(
         now: Now,
         config: &EngineConfig,
-        placement: &Placement,
+
         (first, me): (&Ring, &Member),
         seed: Seed,
         listing: &[(FileId, u64)],
@@ -146,7 +144,7 @@ impl EngineStart {
             now,
             config: config.clone(),
             settings: settings.map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
-            placement: placement.clone(),
+
             ring: first.encode(),
             is_newcomer: first.clone().for_newcomer() == *first,
             wants_third_replica: first.epoch().0 == 0
@@ -160,8 +158,7 @@ impl EngineStart {
 
     /// Begins the same recovery. The names of the settings are never freed.
     pub(crate) fn recovery(self) -> Result<Recovery, Malformed> {
-        let Self { mut config, settings, placement, ring, is_newcomer, me, seed, listing, .. } =
-            self;
+        let Self { mut config, settings, ring, is_newcomer, me, seed, listing, .. } = self;
         let ring = Ring::decode(&ring)?;
         let ring = if is_newcomer { ring.for_newcomer() } else { ring };
         let is_wanted = self.wants_third_replica && ring.epoch().0 == 0;
@@ -169,8 +166,7 @@ impl EngineStart {
         let ring = if ring.epoch().0 == 0 { ring.with_colocation(self.colocation) } else { ring };
         config.server.settings =
             settings.into_iter().map(|(name, value)| (&*name.leak(), value)).collect();
-        let recovery = Recovery::new(config, &Arc::new(placement), seed, &listing);
-        Ok(recovery.with_ring(ring, me))
+        Ok(Recovery::new(config, (ring, me), seed, &listing))
     }
 
     pub(crate) fn settings(&self) -> &[(String, String)] {

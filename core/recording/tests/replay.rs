@@ -1,6 +1,6 @@
 //! One engine is recorded and replayed.
 
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 
 use driftless_core::budget::{Budget, Holder, Report};
 use driftless_core::config::{ClientSettings, EngineConfig};
@@ -59,9 +59,9 @@ impl Node {
         config.budget = Budget::default().with_share(Holder::Log, 7 << 20);
         config.clients = Some(ClientSettings { slow_from_us: 0, ..ClientSettings::default() });
         config.shares_from = shares_from;
-        let start = EngineStart::new(now, &config, &placement, (&ring, &me), seed, &[]);
+        let start = EngineStart::new(now, &config, (&ring, &me), seed, &[]);
         recorder.start(|| Entry::Engine(Box::new(start)));
-        let recovery = Recovery::new(config, &Arc::new(placement), seed, &[]).with_ring(ring, me);
+        let recovery = Recovery::new(config, (ring, me), seed, &[]);
         let mut out = Outputs::default();
         let engine = recorder.finish_recovery(recovery, now, &mut out).unwrap();
         let (work, done, replies) = <_>::default();

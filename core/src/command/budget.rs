@@ -11,15 +11,9 @@
 use core::cell::Cell;
 
 use crate::command::cost::Ceiling;
-use crate::command::numbers::parse_integer;
 use crate::command::quota::{Built, Grant, OOM};
 use crate::command::run::{Keys, Stop};
-use crate::command::scope::Scope;
-use crate::command::sort;
 use crate::command::spec::Spec;
-use crate::command::table::CommandId;
-use crate::command::transaction::Transaction;
-use crate::resp::Args;
 use crate::store::{Collection, Store, Type, Version};
 use crate::time::WallTime;
 
@@ -206,67 +200,4 @@ impl Keys<'_> {
         });
         done.map(|()| collection)
     }
-}
-
-/// How far writes can multiply the data that they name. The cluster raises its level for those that
-/// can, because only writes of that level have a bound.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Copies {
-    /// How many copies of a value they can make or return.
-    copies: u32,
-}
-
-impl Copies {
-    const NONE: Self = Self { copies: 0 };
-    const ONE_COPY: Self = Self { copies: 1 };
-    const ANY: Self = Self { copies: u32::MAX };
-
-    /// More copies than this count as multiplying.
-    const FEW: u32 = 4;
-    /// SETRANGE multiplies if it may pad a string with more zeros than this.
-    const PADDING: i64 = 16 << 20;
-
-    /// The copies of a command whose number of arguments is checked.
-    pub(crate) fn of(spec: &Spec, args: &Args<'_>) -> Self {
-        let is_get = |word: &[u8]| word.eq_ignore_ascii_case(b"GET");
-        match spec.name {
-            "exec" => {
-                let commands = Transaction::parse(args).map(|it| it.commands).unwrap_or_default();
-                let each = commands.iter().map(|command| Self::of(command.spec, &command.args));
-                each.fold(Self::NONE, Self::and)
-            }
-            "sort" if sort::stores_what_it_gets(args) => Self::ANY,
-            "setrange" if parse_integer(args.at(2)) > Some(Self::PADDING) => Self::ANY,
-            "set" if args.iter().skip(3).any(is_get) => Self::ONE_COPY,
-            "blmove" | "brpoplpush" | "copy" | "getex" | "lmove" | "rpoplpush" | "setrange"
-            | "sort" => Self::ONE_COPY,
-            name if name.ends_with("store") => Self::ONE_COPY,
-            _ => Self::NONE,
-        }
-    }
-
-    /// The copies of both together.
-    pub(crate) fn and(self, other: Self) -> Self {
-        Self { copies: self.copies.saturating_add(other.copies) }
-    }
-
-    /// Whether the writes need a bound.
-    pub(crate) fn multiplies(self) -> bool {
-        self.copies > Self::FEW
-    }
-}
-
-const SETRANGE: CommandId = CommandId::named("setrange");
-const SORT: CommandId = CommandId::named("sort");
-
-/// Whether a command may multiply with some arguments. This is quick to find out.
-#[inline]
-pub(crate) fn may_multiply(spec: &Spec) -> bool {
-    matches!(spec.scope, Scope::Exec) || matches!(spec.id, SORT | SETRANGE)
-}
-
-/// Whether a write needs a bound.
-#[inline]
-pub(crate) fn multiplies(spec: &Spec, args: &Args<'_>) -> bool {
-    may_multiply(spec) && Copies::of(spec, args).multiplies()
 }

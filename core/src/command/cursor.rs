@@ -7,15 +7,14 @@
 //! | short | `2^40 + (partition << 30 \| place >> 10)` | The earlier partitions are done too |
 //! | long | `partition << 48 \| place` | The same |
 //!
-//! Clients keep cursors in doubles, and Lua prints only 14 digits of a number. So from the level of
-//! release 0.7 on, they get no long cursor. Nodes still take those, and send them to each other.
+//! Clients keep cursors in doubles, and Lua prints only 14 digits of a number. So they get no
+//! long cursor. Nodes still take those, and send them to each other.
 
 use core::ops::Range;
 
 use crate::command::scan::{PLACE_BITS, scan_cursor};
 use crate::ids::{Keyspace, PartitionId};
 use crate::placement::Partitioning;
-use crate::ring::Level;
 use crate::store::Grain;
 
 const SHORT_PLACE_BITS: u32 = Grain::Coarse.bits();
@@ -92,12 +91,9 @@ pub(crate) struct ScanStep<'a> {
 }
 
 impl ScanStep<'_> {
-    /// The cursor for the client, in a cluster of this level. The step has a [`Grain::Coarse`], and
-    /// ends before the `next` place, or else with its partition.
-    pub(crate) fn cursor(self, next: Option<u64>, level: Level) -> u64 {
-        if level < Level::RELEASE_0_7 {
-            return self.behind(next).long();
-        }
+    /// The cursor for the client. The step has a [`Grain::Coarse`], and ends before the `next`
+    /// place, or else with its partition.
+    pub(crate) fn cursor(self, next: Option<u64>) -> u64 {
         // Scripts in such a partition take bare cursors at every level.
         if self.partitioning.whole(self.keyspace) == Some(self.partition) {
             return next.unwrap_or(0);
@@ -141,20 +137,18 @@ mod tests {
     }
 
     #[test]
-    fn the_form_follows_the_level_and_the_keyspace() {
+    fn the_form_follows_the_keyspace() {
         let partitioning = &Partitioning::new(PartitionId(1), 4, KeyspaceSet(2)).expect("it fits");
-        for (level, keyspace, partition, next, cursor) in [
-            (Level::RELEASE_0_6, 0, 2, Some(1_024), (2 << 48) + 1_024),
-            (Level::RELEASE_0_6, 1, 2, None, 3 << 48),
-            (Level::RELEASE_0_7, 0, 2, Some(1_024), (1 << 40) + (2 << 30) + 1),
-            (Level::RELEASE_0_7, 0, 2, None, (1 << 40) + (3 << 30)),
-            (Level::RELEASE_0_7, 0, 4, None, 0),
-            (Level::RELEASE_0_7, 1, 2, Some(1_024), 1_024),
-            (Level::RELEASE_0_7, 1, 2, None, 0),
+        for (keyspace, partition, next, cursor) in [
+            (0, 2, Some(1_024), (1 << 40) + (2 << 30) + 1),
+            (0, 2, None, (1 << 40) + (3 << 30)),
+            (0, 4, None, 0),
+            (1, 2, Some(1_024), 1_024),
+            (1, 2, None, 0),
         ] {
             let partition = PartitionId(partition);
             let step = ScanStep { partition, partitioning, keyspace: Keyspace(keyspace) };
-            assert_eq!(step.cursor(next, level), cursor, "{level:?} {step:?} {next:?}");
+            assert_eq!(step.cursor(next), cursor, "{step:?} {next:?}");
         }
     }
 }

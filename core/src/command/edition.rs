@@ -12,7 +12,6 @@ use crate::command::run::Run;
 use crate::command::spec::Spec;
 use crate::command::streams::{info, read};
 use crate::command::table::{self, CommandId};
-use crate::resp::Args;
 use crate::ring::Level;
 
 /// The rows without the option CLAIM, and with lags below 0.
@@ -42,28 +41,27 @@ pub(super) enum Edition {
     Current,
 }
 
-impl Edition {
-    /// Whether only the current edition accepts some arguments.
-    pub(super) fn is_needed(accepts: impl Fn(Self) -> bool) -> bool {
-        !accepts(Self::Earlier) && accepts(Self::Current)
-    }
-}
-
 /// What the current row of a revised command knows of the earlier one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Revision {
-    is_new: fn(&Args<'_>) -> bool,
     /// Its position among the earlier rows. The table sets it.
     pub(super) earlier: u8,
 }
 
 impl Spec {
-    /// Has two editions. Arguments for which `is_new` holds need the level of the current one.
-    pub(super) const fn revised(self, is_new: fn(&Args<'_>) -> bool) -> Self {
-        Self { revision: Some(Revision { is_new, earlier: 0 }), ..self }
+    /// Has two editions.
+    pub(super) const fn revised(self) -> Self {
+        Self { revision: Some(Revision { earlier: 0 }), ..self }
     }
 
-    /// The row that a cluster of this level runs.
+    /// Whether a read may depend on the time even without deadlines. Streams and scripts do, and
+    /// all later commands are taken to.
+    #[inline]
+    pub(crate) fn may_read_clock(&self) -> bool {
+        self.level >= Level::STREAMS
+    }
+
+    /// The row that a script of this level runs.
     #[inline]
     pub(crate) fn at(&self, level: Level) -> &Self {
         match self.revision {
@@ -74,11 +72,5 @@ impl Spec {
                 before_0_5.chain(&BEFORE_0_7).find(|row| row.id == self.id).unwrap_or(self)
             }
         }
-    }
-
-    /// Whether the arguments need a later edition than a cluster of this level runs.
-    #[inline]
-    pub(crate) fn has_new_options(&self, args: &Args<'_>, level: Level) -> bool {
-        level < Level::RELEASE_0_3 && self.revision.is_some_and(|it| (it.is_new)(args))
     }
 }

@@ -24,7 +24,7 @@ const fn expire_row(name: &'static str, run: Run) -> Spec {
         .merges(Merging::Deadline)
         .event("hexpire")
         .keys(EDIT)
-        .revised(|args| Edition::is_needed(|edition| options(args, edition).is_ok()))
+        .revised()
 }
 
 /// A command of the HTTL family.

@@ -200,7 +200,7 @@ impl Import {
     }
 
     /// A second argument whose times the receiver puts off by `shift` ms. The answer then has the
-    /// time of its log. It needs the level of release 0.4.
+    /// time of its log.
     pub(crate) fn shifted(shift: i64, argument: &[u8]) -> Vec<u8> {
         [&[SHIFTED][..], &shift.to_le_bytes(), argument].concat()
     }

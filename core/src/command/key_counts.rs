@@ -23,7 +23,7 @@ pub(crate) struct KeyCounts {
 }
 
 impl KeyCounts {
-    /// Reads the reply to [`KEY_COUNTS`], or that to DBSIZE, which counts no TTLs.
+    /// Reads the reply to [`KEY_COUNTS`].
     pub(crate) fn take(reply: &[u8]) -> Option<Self> {
         let lines = reply.strip_prefix(b"*2\r\n").unwrap_or(reply).split(|byte| *byte == b'\n');
         let mut numbers =

@@ -52,9 +52,7 @@ pub fn merge(
             merge_roles(&arrays(values)?, reply);
             Ok(())
         }
-        Merge::Reached { by_address, is_upgraded } => {
-            reached(arrays(values)?, by_address, is_upgraded, reply)
-        }
+        Merge::Reached { by_address } => reached(arrays(values)?, by_address, reply),
         Merge::Drawn(chance) => {
             drawn(&values, chance, reply);
             Ok(())
@@ -180,7 +178,7 @@ fn killed(values: &[Value<'_>], reply: &mut Reply<'_>) -> Result<(), Malformed> 
 fn reached(
     parts: Vec<Items<'_>>,
     by_address: bool,
-    is_upgraded: bool,
+
     reply: &mut Reply<'_>,
 ) -> Result<(), Malformed> {
     let mut count = 0_i64;
@@ -197,15 +195,11 @@ fn reached(
         return killed(&[Value::Integer(count)], reply);
     } else if missed.is_empty() {
         reply.integer(count);
-    } else if is_upgraded {
+    } else {
         let nodes: Vec<String> = missed.iter().map(i64::to_string).collect();
         let nodes = nodes.join(" and node ");
         reply.error_format(format_args!(
             "PARTIAL Reached {count} {clients}, but got no answer from node {nodes}"
-        ));
-    } else {
-        reply.error_format(format_args!(
-            "PARTIAL Reached {count} {clients} of this node. Other nodes need RING UPGRADE first"
         ));
     }
     Ok(())
@@ -314,7 +308,7 @@ mod tests {
         let check = |by_address, parts: [&str; 2], expected: &str| {
             let mut bytes = Vec::new();
             let mut reply = Reply::new(&mut bytes, Proto::Resp2);
-            let rule = Merge::Reached { by_address, is_upgraded: true };
+            let rule = Merge::Reached { by_address };
             assert_eq!(merge(rule, &parts.map(str::as_bytes), 0..0, &mut reply), Ok(()));
             assert_eq!(String::from_utf8_lossy(&bytes).trim_end(), expected);
         };

@@ -87,19 +87,19 @@ pub(crate) use across::accessed_by_calls;
 pub(crate) use across::{
     Batch, BatchLimits, Draft, DraftLimits, Excerpt, Execution, Host, LOCKED, LongPiece, Next,
     Pass, Piece, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, join_scripts,
-    may_cross, meets_locks, most_across, refuses_locked,
+    may_cross, meets_locks, refuses_locked,
 };
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
-pub(crate) use budget::{Budget, SavedBudget, may_multiply, multiplies};
+pub(crate) use budget::{Budget, SavedBudget};
 pub use changes::ChangesOptions;
 pub(crate) use channels::begin_message;
 pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
 };
 pub use closed::{CLOSED, meets_closed};
-pub(crate) use comparisons::exceeds_level;
+use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use counting::Counting;
 pub(crate) use cursor::{Cursor, ScanStep};
@@ -136,8 +136,9 @@ pub(crate) use operation::{
 };
 pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
-pub(crate) use restore::{needs_module, restoring_modules};
-pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
+pub(crate) use restore::restoring_modules;
+pub(crate) use ring::closes_keyspace;
+pub use ring::{RING_APPLY, named_node, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub(crate) use run::{Stop, read_within};
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
@@ -145,8 +146,7 @@ pub(crate) use scan::{Start, put_step};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
-    ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
-    steps_of_turn,
+    ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, steps_of_turn,
 };
 pub(crate) use scripts::{
     FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, is_confined, via_node,
@@ -160,7 +160,6 @@ pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;
 pub(crate) use streams::idle::{count_pending, longest_idle};
-pub(crate) use streams::read::claims_idle;
 pub(crate) use streams::waiting::{Awaited, first_try, later_try};
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
 pub(crate) use tables::DBSIZE;

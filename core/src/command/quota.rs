@@ -8,7 +8,6 @@
 //! a write gets `OOM` on all replicas or on none.
 
 use crate::bytes::Reader;
-use crate::ring::Level;
 use crate::store::{BUILT, Store, Version};
 use crate::time::WallTime;
 
@@ -34,9 +33,9 @@ pub(crate) struct Quota {
 
 impl Quota {
     /// Lets all writes that a store has not applied yet store `bytes` together.
-    pub(crate) fn new(store: &Store, bytes: u64, level: Level) -> Self {
+    pub(crate) fn new(store: &Store, bytes: u64) -> Self {
         let count = if bytes == 0 { 0 } else { Built::of(store).total.saturating_add(bytes) };
-        Self { count, covers_all: level >= Level::RELEASE_0_4 }
+        Self { count, covers_all: true }
     }
 
     /// What it leaves for an operation of this length.

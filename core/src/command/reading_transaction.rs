@@ -1,7 +1,7 @@
 //! A transaction that only reads is a read. It needs no entry, and its reply can wait for room.
 //!
 //! It has the arguments of EXEC under the name `exec_ro`. That row is not in the table, so only an
-//! engine can send it. Nodes know it from the level of release 0.4 on.
+//! engine can send it.
 
 use crate::command::across::CALLS_RO;
 use crate::command::key_counts::KEY_COUNTS;

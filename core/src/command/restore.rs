@@ -30,7 +30,7 @@ use crate::time::WallTime;
 pub(super) const ROWS: &[Spec] =
     &[generic("restore", -4, Run::Write(restore::<false>), WRITE | DENYOOM)
         .level(Level::STREAMS)
-        .revised(|_| false)
+        .revised()
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .categories(DANGEROUS)
@@ -64,22 +64,12 @@ pub(super) fn is_of_module(spec: &Spec) -> bool {
     spec.code == RESTORE_MODULE.code
 }
 
-/// The level that a command needs because it restores the value of a module.
-#[inline]
-pub(crate) fn needs_module(spec: &Spec, args: &Args<'_>) -> Option<Level> {
-    let payload = (spec.id == RESTORE).then(|| args.get(3))??;
-    let (id, _) = rdb::id_in(payload).ok()?;
-    ModuleType::of_name_in(id).map(|row| row.level)
-}
-
 /// The row with which a cluster of this level runs a command.
 #[inline]
 pub(crate) fn restoring_modules<'s>(spec: &'s Spec, args: &Args<'_>, level: Level) -> &'s Spec {
-    if needs_module(spec, args).is_some_and(|needed| needed <= level) {
-        &RESTORE_MODULE
-    } else {
-        spec
-    }
+    let payload = args.get(3).filter(|_| spec.id == RESTORE);
+    let module = payload.and_then(|payload| ModuleType::of_name_in(rdb::id_in(payload).ok()?.0));
+    if module.is_some_and(|row| row.level <= level) { &RESTORE_MODULE } else { spec }
 }
 
 const BUSY: &str = "BUSYKEY Target key name already exists.";

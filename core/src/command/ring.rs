@@ -7,7 +7,6 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use crate::command::connection::tracking;
 use crate::command::connection::{Caller, OPERATOR, container, help};
 use crate::command::import::import;
 use crate::command::run::{Apply, Done, Keys, Run, Stop};
@@ -114,17 +113,13 @@ pub fn named_node(args: &Args<'_>) -> Option<NodeId> {
     core::str::from_utf8(args.at(2)).ok()?.parse().ok().map(NodeId)
 }
 
-/// Whether a command with these arguments needs the level of its row. RING SET does only if it
-/// closes a keyspace.
-pub fn needs_its_level(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool {
+/// Whether a command is a RING SET that closes a keyspace.
+pub(crate) fn closes_keyspace(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool {
     let closes = |[name, value]: [String; 2]| match Setting::parse(&name, &value) {
         Ok(Setting::Kind(keyspace, Kind::Eventual)) => ring.would_close(keyspace) == Ok(true),
         _ => false,
     };
-    if spec.id == tracking::CLIENT_TRACKING {
-        return tracking::turns_on(args);
-    }
-    spec.level > Level::FIRST && (spec.id != SET || closes(setting(args)))
+    spec.id == SET && closes(setting(args))
 }
 
 /// RING APPLY ring changes. A ring is given if none is stored, or if damage has left an older one.

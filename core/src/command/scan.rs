@@ -56,7 +56,7 @@ pub(super) const SCAN_ITEMS: &[Argument] = &[
 ];
 
 /// The low bits of a long cursor name a place within a partition, the others the partition. SCAN
-/// takes such cursors at every level, and returns them below that of release 0.7.
+/// takes such cursors, and nodes send them to each other.
 pub const PLACE_BITS: u32 = 48;
 
 /// Keys that a SCAN without COUNT visits.

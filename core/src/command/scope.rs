@@ -79,8 +79,6 @@ pub enum Merge {
     Reached {
         /// Whether the answer is OK instead of a count.
         by_address: bool,
-        /// Whether the cluster has the feature level at which nodes ask each other.
-        is_upgraded: bool,
     },
     /// Each partition answers DBSIZE and then RANDOMKEY. This random number picks one of the keys,
     /// by the sizes.

@@ -23,9 +23,7 @@ use crate::store::{Content, Field, Item, Score, Text, Type, Value};
 
 /// SORT and `SORT_RO`.
 const fn row(name: &'static str, run: Run, flags: u32) -> Spec {
-    Spec::new(name, -2, run, flags)
-        .categories(SET | SORTEDSET | LIST | DANGEROUS)
-        .revised(|_| false)
+    Spec::new(name, -2, run, flags).categories(SET | SORTEDSET | LIST | DANGEROUS).revised()
 }
 
 pub(super) const SORT: CommandId = CommandId::named("sort");
@@ -418,11 +416,6 @@ pub(crate) fn sort_as_read(spec: &Spec, args: &Args<'_>) -> Option<&'static Spec
         let row = SORT_RO.spec();
         if spec.edition == Edition::Current { row } else { row.at(Level::FIRST) }
     })
-}
-
-/// Whether SORT stores values that its patterns find. One element may then store many.
-pub(super) fn stores_what_it_gets(args: &Args<'_>) -> bool {
-    Options::parse(args, true).is_ok_and(|it| it.store.is_some() && !it.gets.is_empty())
 }
 
 /// Where SORT names the key for its result.

@@ -98,7 +98,7 @@ pub struct Collected {
     arguments: u32,
     watched: u32,
     commands: u32,
-    /// Whether the next commands are [`SWITCHED`]. Needs [`Level::RELEASE_0_5`].
+    /// Whether the next commands are [`SWITCHED`].
     pub(crate) is_switched: bool,
 }
 

@@ -52,7 +52,7 @@ pub(super) const ROWS: &[Spec] = &[
         "O(N) where N is the number of users.",
     ),
     write("acl|setuser", -3, Run::Write(setuser))
-        .revised(has_new_rules)
+        .revised()
         .docs(
             "server",
             "6.0.0",

@@ -4,14 +4,8 @@
 use crate::context::{Context, Origin};
 use crate::ids::{Index, PartitionId, Term};
 use crate::message::{self, Answer, Fate, Finding, Message, QueryReply};
-use crate::ring::Level;
 
 impl Context<'_> {
-    /// Whether all nodes know such replies. Until then, a forwarded write waits for its commit.
-    pub(crate) fn forwards_local_writes(&self) -> bool {
-        self.ring.level() >= Level::RELEASE_0_4
-    }
-
     /// Answers a write with OK, although its entry is not committed yet.
     pub(crate) fn answer_early(
         &mut self,
@@ -24,7 +18,6 @@ impl Context<'_> {
             Origin::Client(ticket) => (self.config.engine, ticket),
             Origin::Engine(engine, ticket) => (engine, ticket),
             Origin::Peer { node, life, attempt, id } => {
-                assert!(self.forwards_local_writes(), "an older node could not read the answer");
                 let fate = Fate::Early;
                 let leader = None;
                 let bytes = &index.0.to_le_bytes();

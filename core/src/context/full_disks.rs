@@ -5,13 +5,12 @@ use crate::command::connection::Connection;
 use crate::context::Context;
 use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::Memo;
-use crate::ring::{Ack, Level};
+use crate::ring::Ack;
 
 impl Context<'_> {
-    /// Whether a node is out of disk, in a cluster whose leaders spare such nodes.
+    /// Whether a node is out of disk.
     pub(crate) fn is_out_of_disk(&self, node: NodeId) -> bool {
-        self.ring.level() >= Level::RELEASE_0_6
-            && self.peers.rooms.is_out_of_disk(node, self.now.mono, self.config.timing.patience)
+        self.peers.rooms.is_out_of_disk(node, self.now.mono, self.config.timing.patience)
     }
 
     /// Whether a majority of a consensus partition runs and has disk, before and after its move.

@@ -26,7 +26,7 @@ use core::cell::Cell;
 use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
-use crate::command::{Found, Interpreter, Publication, Spec, WATCH};
+use crate::command::{Found, Interpreter, Publication};
 use crate::config::{EngineConfig, Fsync};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
@@ -196,21 +196,6 @@ impl Context<'_> {
         self.peers.level(node).or((node == self.config.node).then_some(Level::SPOKEN))
     }
 
-    /// Whether the ring is below a level that all its members have announced.
-    pub(crate) fn may_rise_to(&self, level: Level) -> bool {
-        debug_assert!(level <= Level::LAST_ON_USE, "no command waits for an operator");
-        let is_ready = |node| self.level_of(node) >= Some(level);
-        self.ring.level() < level && self.ring.nodes().all(is_ready)
-    }
-
-    /// Whether a command is a WATCH that has to wait for the founding. Until then, removed keys
-    /// leave no traces, so it would miss a key that is created and removed again.
-    #[inline]
-    pub(crate) fn is_early_watch(&self, spec: &Spec) -> bool {
-        let is_early = || self.ring.epoch().0 == 0 && self.ring.level() < Level::RELEASE_0_3;
-        spec.id == WATCH && is_early()
-    }
-
     /// Lets another thread free something large.
     pub(crate) fn drop_apart(&mut self, large: impl Send + 'static) {
         self.out.work.push(Work::freeing(move || {
@@ -291,17 +276,15 @@ impl Context<'_> {
         bytes > room.small() && self.lines.unsent_answers(node) > room.share() / 2
     }
 
-    /// The size by which the reply to a forwarded read limits the next commands. Nodes of earlier
-    /// levels hold no replies back.
+    /// The size by which the reply to a forwarded read limits the next commands.
     #[inline]
     pub(crate) fn paced_reply(&self, bytes: usize) -> usize {
-        let paced = self.sessions.room.expected(bytes);
-        if paced < bytes && self.ring.level() >= Level::RELEASE_0_3 { paced } else { bytes }
+        self.sessions.room.expected(bytes).min(bytes)
     }
 
     /// Whether long reads wait at their leaders until this node has room for their replies.
     pub(crate) fn paces_replies(&self) -> bool {
-        self.sessions.room.is_limited() && self.ring.level() >= Level::RELEASE_0_3
+        self.sessions.room.is_limited()
     }
 
     /// Whether a command is that of a client here who has disconnected.

@@ -50,9 +50,8 @@ pub(crate) fn scan(
         (Ok(place), None, Ok(options)) => reply.bounded(|reply| {
             let options =
                 ScanOptions { count: options.count.min(longest_step(context)), ..options };
-            let level = context.ring.level();
             let start = Start { place, grain: Grain::Coarse };
-            let cursor = |next| step.cursor(next, level);
+            let cursor = |next| step.cursor(next);
             command::put_step(store, keyspace, start, &options, reading, cursor, reply)
         }),
         (Err(text), ..) | (_, None, Err(text)) => {

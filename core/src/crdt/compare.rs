@@ -181,9 +181,7 @@ fn list(
             Delta::put_start(cell, Dots::default(), deltas.tail());
             put_length(deltas.tail(), unknown.len());
             deltas.append(&unknown);
-            if state.keeps_ends {
-                put_deadlines(shelf, (cell, records), seen, &mut covering, deltas.tail());
-            }
+            put_deadlines(shelf, (cell, records), seen, &mut covering, deltas.tail());
         }
         shared + out.len() + deltas.len() < most
     });

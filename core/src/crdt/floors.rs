@@ -51,7 +51,7 @@ impl LostFloors {
             state.finish_purges_of(key);
             let floor = state.shelf.head(key).floor().max(state.shelf.floor(keyspace));
             let is_too_low = floor.is_none_or(|floor| floor.time < just_below(string.time));
-            if is_too_low && state.keeps_ends {
+            if is_too_low {
                 // A peer that still held the string would drop the lower tombstone.
                 let mut dot = Vec::new();
                 string.dot.put(&mut dot);

@@ -81,9 +81,9 @@ impl Crdt {
         let Some(now) = receiving.now else { return true };
         self.finish_change();
         let Self { state, batch, removed, .. } = self;
-        let orphans = Orphans::find(state, batch.actor(), Arrival { deltas, summary: None, now });
+        let orphans = Orphans::find(state, Arrival { deltas, summary: None, now });
         let has_gap = || state.history.seen().without_gap(first.actor) + 1 < first.sequence;
-        if orphans.revives && state.keeps_ends && (receiving.lags || has_gap()) {
+        if orphans.revives && (receiving.lags || has_gap()) {
             return false;
         }
         let writer = &mut Writer { state, batch, removed, now, steps: 0 };
@@ -186,7 +186,7 @@ impl Crdt {
         let taken = piece.apply(state, summary, *most_unlisted, entry, |state, entry, deltas| {
             let Some(now) = receiving.now else { return true };
             let arrival = Arrival { deltas, summary: Some(summary), now };
-            let orphans = Orphans::find(state, batch.actor(), arrival);
+            let orphans = Orphans::find(state, arrival);
             let writer = &mut Writer { state, batch, removed, now, steps: 0 };
             *merge = LongMerge::begin(orphans, entry, writer);
             merge.is_none()

@@ -109,7 +109,6 @@ use crate::dots::{Actor, Dot, Seen};
 use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Bounded, Reply};
-use crate::ring::Level;
 use crate::store::Store;
 use crate::time::WallTime;
 
@@ -225,11 +224,6 @@ impl Crdt {
             last_eviction,
             cleanups: 0,
         }
-    }
-
-    /// Takes the level of its cluster.
-    pub(crate) fn follow(&mut self, level: Level) {
-        self.state.keeps_ends = level >= Level::RELEASE_0_4;
     }
 
     /// The actor of its writes.

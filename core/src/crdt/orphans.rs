@@ -16,7 +16,7 @@ use crate::crdt::purge::first_names;
 use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::crdt::rules::State;
 use crate::crdt::write::Writer;
-use crate::dots::{Actor, Dot, Seen};
+use crate::dots::{Dot, Seen};
 use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
 use crate::time::{Stamp, WallTime};
@@ -75,7 +75,6 @@ struct Fate {
 
 struct Search<'a> {
     state: &'a State,
-    actor: Actor,
     arrival: Arrival<'a>,
     added: BTreeMap<Cell<'a>, Vec<Record<'a>>>,
     /// The records of elements that it may still visit at once.
@@ -89,16 +88,15 @@ pub(super) fn deciding<'a>(records: impl Iterator<Item = Record<'a>>) -> Option<
 }
 
 impl Orphans {
-    /// Finds them at a replica that writes as `actor`.
-    pub(super) fn find(state: &State, actor: Actor, arrival: Arrival<'_>) -> Self {
+    /// Finds them at a replica .
+    pub(super) fn find(state: &State, arrival: Arrival<'_>) -> Self {
         let held = expiries_at_stake(state, arrival);
-        let brings_deadlines = state.keeps_ends
-            && arrival.summary.is_some()
+        let brings_deadlines = arrival.summary.is_some()
             && arrival.deltas.flat_map(|delta| delta.added).any(|it| it.deadline().is_some());
         if held.is_empty() && !brings_deadlines {
             return Self::default();
         }
-        let mut search = Search::new(state, actor, arrival);
+        let mut search = Search::new(state, arrival);
         for (delta, expiry) in held {
             search.among_held(delta, expiry);
         }
@@ -181,14 +179,14 @@ impl Expiry {
 }
 
 impl<'a> Search<'a> {
-    fn new(state: &'a State, actor: Actor, arrival: Arrival<'a>) -> Self {
+    fn new(state: &'a State, arrival: Arrival<'a>) -> Self {
         let mut added = BTreeMap::<_, Vec<_>>::new();
         for delta in arrival.deltas.filter(|delta| !delta.added.0.is_empty()) {
             added.entry(delta.cell).or_default().extend(delta.added);
         }
         let removed = arrival.deltas.flat_map(|delta| delta.removed).collect();
         let found = Orphans { removed, ..Orphans::default() };
-        Self { state, actor, arrival, added, steps: state.steps as u64, found }
+        Self { state, arrival, added, steps: state.steps as u64, found }
     }
 
     /// Looks under a deadline that this replica holds.
@@ -264,7 +262,7 @@ impl<'a> Search<'a> {
         let Some(ended_before) = fate.ended_before else { return };
         let _task = effort::begin(|| Task::Orphans);
         let shelf = &self.state.shelf;
-        let mut key = cell.key().filter(|key| cell == Cell::Key(*key) && self.takes_all());
+        let mut key = cell.key().filter(|key| cell == Cell::Key(*key));
         let records = key.map_or(0, |key| shelf.head(key).elements.tally.records);
         if let Some(Key { keyspace, name }) = key.take_if(|_| records > self.steps) {
             let name = name.to_vec();
@@ -286,14 +284,9 @@ impl<'a> Search<'a> {
 
     /// Takes a record if it is an orphan. `is_beside_deadline`: its cell has the deadline.
     fn take(&mut self, cell: Cell<'_>, record: Record<'_>, fate: Fate, is_beside_deadline: bool) {
-        let may_go = if self.takes_all() {
-            // A deadline of the old key would hide the new one.
-            let hides = is_beside_deadline && fate.is_outlived && record.decides_deadline();
-            record.kind().is_some() || hides
-        } else {
-            matches!((cell, record.form()), (Cell::Key(_), Form::Slot))
-                && record.dot().actor == self.actor
-        };
+        // A deadline of the old key would hide the new one.
+        let hides = is_beside_deadline && fate.is_outlived && record.decides_deadline();
+        let may_go = record.kind().is_some() || hides;
         let has_ended = Some(record.rank().time) < fate.ended_before;
         if may_go && has_ended && self.found.removed.insert(record.dot()) {
             let mut dot = Vec::new();
@@ -305,11 +298,6 @@ impl<'a> Search<'a> {
             Delta { cell, removed: Dots(&dot), added: Records(&string) }
                 .put(&mut self.found.removals);
         }
-    }
-
-    /// Below the level of R21, a replica removes only its own slots.
-    fn takes_all(&self) -> bool {
-        self.state.keeps_ends
     }
 
     fn arriving(&self, cell: Cell<'a>) -> impl Iterator<Item = Record<'a>> {

@@ -48,8 +48,6 @@ pub(super) struct State {
     /// Removals that take several turns. The last one goes on first.
     pub(super) purges: Vec<Purge>,
     pub(super) lost_floors: LostFloors,
-    /// Whether the cluster has the level for R20 and R21. Deltas apply alike at any level.
-    pub(super) keeps_ends: bool,
     /// The key that is being changed.
     pub(super) working: WorkingCopy,
     /// The cells that a purge visits before it waits for later turns.
@@ -69,7 +67,7 @@ impl State {
             history: History::new(seen),
             purges: Vec::new(),
             lost_floors: LostFloors::default(),
-            keeps_ends: false,
+
             working: WorkingCopy::default(),
             steps: config.limits.write_steps.max(1),
         }

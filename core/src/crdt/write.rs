@@ -78,11 +78,7 @@ impl Writer<'_> {
 
     /// The record by which peers tell the deadline of a new key from an extension (R21).
     fn renewal(&self, key: Key<'_>) -> New {
-        if self.state.keeps_ends {
-            New::Other(self.time_for(key), Content::Deadline(Some(RENEWAL)))
-        } else {
-            New::Nothing
-        }
+        New::Other(self.time_for(key), Content::Deadline(Some(RENEWAL)))
     }
 
     fn end_key_with(&mut self, key: Key<'_>, last: impl Fn(&Self) -> New) -> bool {

@@ -160,7 +160,7 @@ impl Case<'_> {
     /// store with room. An engine that has caught up waits only if there is no other choice.
     fn add_awaited(&self, shortfalls: &mut Vec<(PartitionId, Shortfall)>) {
         let Shared { ring, config, peers, .. } = &self.engine.shared;
-        if ring.is_fixed() || ring.is_settled() {
+        if ring.is_settled() {
             return;
         }
         let state = |node| ring.member(node).map(|(_, state)| *state);
@@ -213,7 +213,7 @@ impl Case<'_> {
         if self.never_begins(row) {
             return None;
         }
-        let is_settled = row.voters().contains(&self.me) && (!row.is_new() || ring.is_fixed());
+        let is_settled = row.voters().contains(&self.me) && !row.is_new();
         let is_relied_on = is_settled || self.is_starting;
         let shortfall = if ring.is_eventual(id) {
             let unsure = self.is_unsure(row).then_some(Shortfall::Lagging);
@@ -226,8 +226,7 @@ impl Case<'_> {
             is_relied_on.then_some(Shortfall::Refilling)?
         };
         // The replicas of a new partition are empty, and have lost nothing.
-        let awaits_bootstrap =
-            row.is_new() && !ring.is_fixed() && shortfall == Shortfall::Refilling;
+        let awaits_bootstrap = row.is_new() && shortfall == Shortfall::Refilling;
         Some(if awaits_bootstrap { Shortfall::Leaderless } else { shortfall })
     }
 

@@ -8,7 +8,6 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::heartbeats::Heartbeats;
 use crate::event::Event;
 use crate::outputs::SyncToken;
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
 
@@ -78,7 +77,6 @@ impl Disk {
     /// Writes the new part of the log, and sets the time limit of the disk.
     pub(super) fn flush(&mut self, context: &mut Context<'_>) {
         let now = context.now.mono;
-        context.wal.allow_early_segments(context.ring.level() >= Level::RELEASE_0_3);
         context.wal.flush(now, &mut context.out.disk);
         match context.wal.in_flight() {
             None => (self.stalls_at, context.peers.disk.waiting) = (None, Span(0)),

@@ -74,10 +74,6 @@ impl Engine {
                 }
                 return;
             }
-            let replica = partition.replica.as_ref();
-            if let Some(level) = replica.and_then(|it| it.noting.wanted_level(&it.base)) {
-                clients.checks.raising.want(level);
-            }
             if partition.id == PartitionId::RING
                 && let Some(replica) = &partition.replica
             {

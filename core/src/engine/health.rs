@@ -203,7 +203,7 @@ impl<'r> Outlook<'r> {
         // A row with a founder that was removed before its first start never begins.
         let is_member = |node| ring.nodes().any(|it| it == node);
         let begins = |id| ring.row(id).is_new() && ring.row(id).nodes().all(is_member);
-        !ring.is_fixed() && ring.partitioning().each_partition().any(begins)
+        ring.partitioning().each_partition().any(begins)
             || engines.iter().flat_map(|it| &it.empty).any(|id| ring.row(*id).epoch.0 == 0)
     }
 }

@@ -15,7 +15,6 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::eventual::EventualReplica;
 use crate::ids::{EngineId, NodeId, PartitionId};
 use crate::message::{self, Memo, Message, Permit};
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The engine that keeps the allowance.
@@ -151,7 +150,7 @@ impl LargeItems {
 
 /// Whether another node runs, and has an allowance.
 fn answers(node: NodeId, context: &Context<'_>) -> bool {
-    let has_allowance = context.peers.level(node) >= Some(Level::RELEASE_0_6);
+    let has_allowance = context.peers.level(node).is_some();
     context.begun && has_allowance && context.seems_alive(node)
 }
 

@@ -16,7 +16,7 @@ use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
 use crate::peers::DiskAllowance;
 use crate::replica::sparing;
-use crate::ring::{Level, Migration};
+use crate::ring::Migration;
 use crate::room::{
     Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Serial, Usage,
 };
@@ -236,16 +236,12 @@ impl Engine {
                 return false;
             };
             evicts = true;
-            let allowed = context.ring.level() >= Level::EVICTION || context.ring.is_fixed();
-            let has_evicted = allowed && !relief.is_cut_short() && replica.evict(demand, context);
+            let has_evicted = !relief.is_cut_short() && replica.evict(demand, context);
             hurries |= has_evicted && demand.excess() >= LARGE_EXCESS;
             has_evicted
         });
         if hurries {
             meter.next = context.now.mono.plus(EVICT_EVERY);
-        }
-        if evicts && !context.ring.is_fixed() {
-            clients.checks.raising.want(Level::EVICTION);
         }
         partitions.fit_on_disk(&room, context);
         meter.is_urgent = evicts || room.excess() > 0 || was_tight;
@@ -272,9 +268,6 @@ fn has_budget(context: &Context<'_>) -> bool {
 /// Lets leaders and followers act on the disks that are full, or are so no longer.
 fn spare_full_disks(partitions: &mut Partitions, room: &Occupancy, context: &mut Context<'_>) {
     let config = context.config;
-    if context.ring.level() < Level::RELEASE_0_6 {
-        return;
-    }
     let is_out = context.is_out_of_disk(config.node);
     context.peers.rooms.disk_allowance = DiskAllowance::new(room, is_out, config.engines);
     let replicas = partitions.replicas().count() as u64 * u64::from(config.engines);
@@ -410,7 +403,7 @@ impl Meter {
         let repeat_after = if room.excess() > 0 { soon } else { REPEAT_EVERY };
         self.reports += 1;
         let serial = Serial { life: context.life, number: self.reports };
-        let reads = |node| peers.level(node) >= Some(Level::EVICTION);
+        let reads = |node| peers.level(node).is_some();
         for peer in peers.peers().iter().filter(|peer| peer.alive && peer.contact.is_open()) {
             let knows = |told: &Told| {
                 told.life == peer.life
@@ -420,8 +413,12 @@ impl Meter {
             };
             if context.begun && reads(peer.node) && !self.told.get(&peer.node).is_some_and(knows) {
                 self.told.insert(peer.node, Told { room, life: peer.life, at: now });
-                let serial = (peers.level(peer.node) >= Some(Level::RELEASE_0_5)).then_some(serial);
-                message::send(&mut context.out.sends, peer.node.0, &Message::Room(room, serial));
+
+                message::send(
+                    &mut context.out.sends,
+                    peer.node.0,
+                    &Message::Room(room, Some(serial)),
+                );
             }
         }
     }

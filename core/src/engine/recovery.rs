@@ -28,12 +28,11 @@ use crate::engine::peers::heartbeats::Heartbeats;
 use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
 use crate::engine::{Engine, Shared, eventual};
-use crate::event::Event;
 use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
 use crate::peers::{OwnLives, Peers};
-use crate::placement::Placement;
+
 use crate::replica::{Replica, Restore};
 use crate::ring::{Member, Ring};
 use crate::rng::{Chance, Seed};
@@ -49,8 +48,9 @@ use crate::wal::{
 #[derive(Debug)]
 pub struct Recovery {
     config: EngineConfig,
-    placement: Arc<Placement>,
-    ring: Option<(Ring, Member)>,
+    /// The ring of the founders, for a disk that has none.
+    first: Ring,
+    me: Member,
     seed: Seed,
     wal: WalRecovery,
     /// The ring that the engine begins with, once the disk has shown whether it has one.
@@ -63,10 +63,11 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Takes the names and sizes of all files in the directory, and decides which to read.
+    /// Takes the names and sizes of all files in the directory, and decides which to read. The
+    /// engine follows the ring on its disk, or else `first`. It asks to be a member as `me`.
     pub fn new(
         mut config: EngineConfig,
-        placement: &Arc<Placement>,
+        (first, me): (Ring, Member),
         seed: Seed,
         listing: &[(FileId, u64)],
     ) -> Self {
@@ -81,13 +82,13 @@ impl Recovery {
         let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         wal.synced_end = config.synced_end;
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
-        let placement = Arc::clone(placement);
+
         let loaded = Loaded::default();
         let salvages_all = config.accept_loss;
         Self {
             config,
-            placement,
-            ring: None,
+            first,
+            me,
             seed,
             wal,
             begins_with: None,
@@ -95,13 +96,6 @@ impl Recovery {
             salvages_all,
             accepts_later_loss,
         }
-    }
-
-    /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`. It
-    /// asks to be a member as `me`. Without this call, the placement is fixed.
-    #[must_use]
-    pub fn with_ring(self, first: Ring, me: Member) -> Self {
-        Self { ring: Some((first, me)), ..self }
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -194,8 +188,7 @@ impl Recovery {
     fn first_ring(&self) -> Option<Ring> {
         let Poll::Ready(chunk) = self.wal.ring_chunk() else { return None };
         let own = chunk.and_then(|chunk| Ring::decode(chunk).ok());
-        let given = || self.ring.as_ref().map(|(first, _)| first.clone());
-        Some(own.or_else(given).unwrap_or_else(|| Ring::fixed(&self.placement)))
+        Some(own.unwrap_or_else(|| self.first.clone()))
     }
 
     /// The term and vote of each partition in the log; other partitions have none. Also returns the
@@ -216,18 +209,15 @@ impl Recovery {
         assert!(self.needed_for_keys().is_none(), "an engine has all its keys");
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
-        let Self { config, placement, ring: given, seed, wal, mut loaded, .. } = self;
-        let me = given.map_or_else(|| Member::new(config.node), |(_, me)| me);
+        let Self { config, first, me, seed, wal, mut loaded, .. } = self;
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
             salt: chance.bits() as u32,
-            peers: placement.factor() > 1,
+            peers: first.row(first.partitioning().first()).target.len() > 1,
             fsync: config.fsync,
             sync_every: config.timing.sync_every,
         };
         let (mut found, mut wal) = wal.finish(begin);
-        wal.set_overlap(config.syncs_overlap);
-        wal.reads.are_on = config.reads_files;
         wal.delay_marks(MARK_DELAY);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
@@ -238,8 +228,8 @@ impl Recovery {
             (&config, wal.life(), &mut chance),
             &mut out.events,
         )?;
-        for (id, row) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
-            if id.engine(config.engines) != config.engine || row.target.is_empty() {
+        for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
+            if id.engine(config.engines) != config.engine {
                 continue;
             }
             let own = own_replica(id, config.node, &ring, &mut found);
@@ -254,9 +244,6 @@ impl Recovery {
                 }
                 if !replica.base.raft().is_salvaged() {
                     out.events.extend(replica.loss().map(|loss| loss.event(id)));
-                }
-                if ring.is_fixed() && !replica.base.is_held_by(row.target) {
-                    out.events.push(Event::OtherVoters { partition: id });
                 }
             }
             partitions.extend(replica.map(|replica| Partition::new(id, Some(replica))));
@@ -288,7 +275,7 @@ fn own_replica(
     // A partition without any data may have lost all of it. If the log would not record that, the
     // engine creates the replica later.
     let new = ring.row(id).is_new() && ring.holds_alone(me, id);
-    let unmarked = !found.damaged && !new && !ring.is_fixed();
+    let unmarked = !found.damaged && !new;
     (holds && !unmarked).then(|| RecoveredPartition { damaged: found.damaged, ..<_>::default() })
 }
 
@@ -306,9 +293,8 @@ fn assemble(
 ) -> Engine {
     let EngineConfig { budget, shares_from, .. } = config;
     let settings = settings(&config);
-    // Other rings choose the neighbours in the first turn.
-    let mut peers =
-        Peers::new(ring.nodes().filter(|node| ring.is_fixed() && *node != config.node), now.mono);
+    // The first turn chooses the neighbours.
+    let mut peers = Peers::new([].into_iter(), now.mono);
     let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
     let is_substitute = replicas.all(|replica| replica.base.raft().damaged());
     peers.own_lives = OwnLives::new(wal.previous_life(), is_substitute);
@@ -381,7 +367,7 @@ fn settings(config: &EngineConfig) -> Settings {
 mod tests {
     use super::*;
     use crate::ids::ClusterId;
-    use crate::placement::Site;
+    use crate::placement::{Placement, Site};
     use crate::ring::Change;
     use crate::time::{Instant, WallTime};
 

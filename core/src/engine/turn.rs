@@ -104,12 +104,6 @@ impl Turn<'_> {
         self.engine.shared.peers.set_levels(levels);
     }
 
-    /// Asks once to raise the level of the cluster. This has no effect while a member is silent or
-    /// too old. It goes no further than [`Level::RELEASE_0_3`]: only `RING UPGRADE` does.
-    pub fn raise(&mut self, level: Level) {
-        self.engine.clients.checks.raising.want(level);
-    }
-
     /// The number of bytes that wait to be sent to a node, until the next call. The engine sends
     /// less to a node that many bytes wait for.
     pub fn peer_unsent(&mut self, node: NodeId, bytes: usize) {

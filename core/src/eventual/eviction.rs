@@ -16,7 +16,6 @@ use crate::eventual::EventualReplica;
 use crate::eventual::log::BatchBytes;
 use crate::eventual::peers::RowPeers;
 use crate::ids::{Key, PartitionId};
-use crate::ring::Level;
 use crate::room::{EVICTION_PAUSED, Occupancy, Policy, Usage};
 use crate::time::WallTime;
 
@@ -132,11 +131,9 @@ impl Eviction {
         if self.untold.is_empty() {
             return;
         }
-        if context.ring.level() >= Level::RELEASE_0_3 {
-            for hashes in self.untold.chunks(MOST_LISTED) {
-                let list = [&[ACCESSES], hashes].concat();
-                peers.send_batch(id, &BatchBytes::Plain(list.into()), context);
-            }
+        for hashes in self.untold.chunks(MOST_LISTED) {
+            let list = [&[ACCESSES], hashes].concat();
+            peers.send_batch(id, &BatchBytes::Plain(list.into()), context);
         }
         self.untold.clear();
         self.untold.shrink_to(MOST_LISTED);

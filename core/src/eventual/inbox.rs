@@ -10,7 +10,6 @@ use crate::eventual::uses_keys;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Command, Fate};
 use crate::resp::ArgsBuffer;
-use crate::ring::Level;
 use crate::time::Instant;
 
 /// The attempts of other nodes. They outlast the replica, so that no command runs twice.
@@ -82,7 +81,7 @@ impl Inbox {
             Arrival::Late => return false,
         };
         let origin = Origin::Peer { node: from, life, attempt, id };
-        let serves = readiness == Readiness::Held && context.ring.level() >= Level::RELEASE_0_4;
+        let serves = readiness == Readiness::Held;
         context.not_taken(partition, origin, fate, Term(0), serves.then_some(context.config.node));
         false
     }
@@ -121,7 +120,7 @@ impl Inbox {
 pub(super) fn announce_stop(partition: PartitionId, context: &mut Context<'_>) {
     let ring = context.ring;
     let me = context.config.node;
-    if !context.begun || ring.level() < Level::RELEASE_0_4 {
+    if !context.begun {
         return;
     }
     for node in ring.nodes().filter(|node| *node != me) {

@@ -42,7 +42,7 @@ pub(crate) use writer::Departure;
 /// Whether nodes may act on the eventual rows of a ring. Before partition 0 has stored it, the ring
 /// is only what the settings of one node say.
 pub(crate) fn is_founded(ring: &Ring) -> bool {
-    ring.epoch().0 > 0 || ring.is_fixed()
+    ring.epoch().0 > 0
 }
 
 /// Whether a command reads or changes the keys of its keyspace.

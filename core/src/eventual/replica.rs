@@ -406,7 +406,6 @@ impl EventualReplica {
 impl EventualReplica {
     /// Follows the row in the ring.
     pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
-        self.crdt.follow(context.ring.level());
         self.peers.follow(context.ring.row(self.id), context.config.node);
         self.sweeper.follow_ring(&self.rounds, self.log.bytes(), context);
         if self.standing.keeps_corrupt(&self.peers, context) {

@@ -12,7 +12,7 @@ use crate::dots::Dot;
 use crate::eventual::peers::{COPY_WAIT, RowPeers};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::{Eventual, Fate, Finding, Query, QueryReply, Synced, Ticket};
-use crate::ring::{Ack, Level};
+use crate::ring::Ack;
 use crate::time::Instant;
 
 /// The buffer for the answers of a turn is kept up to this capacity.
@@ -200,7 +200,7 @@ impl Waiters {
                 has_own = true;
                 continue;
             };
-            if !told.contains(&node) && context.ring.level() >= Level::RELEASE_0_5 {
+            if !told.contains(&node) {
                 told.push(node);
                 let synced = Synced { life, attempt, id, last };
                 context.send_eventual(node, partition, Eventual::Synced(synced));

@@ -251,7 +251,7 @@ mod tests {
     /// Checks the choice for a partition on nodes 1 to 3, whose logs may name other voters.
     fn check(copies: &[Sample], voters: &[u32], chosen: Option<u32>, verdict: &Verdict) {
         let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
-        let ring = Ring::fixed(&Placement::first(&sites, 1, 3));
+        let ring = Ring::of_equals(&Placement::first(&sites, 1, 3));
         let survey = |&(_, (term, index), lost): &Sample| {
             let mut survey = Survey::default();
             let mut extent = Extent::default();

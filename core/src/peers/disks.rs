@@ -9,7 +9,6 @@
 use crate::config::Timing;
 use crate::ids::NodeId;
 use crate::peers::{Peer, Peers};
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// A disk outpaces a stalled one if it is faster by this factor. Equal disks differ by less.
@@ -79,14 +78,6 @@ impl Peers {
             peer.stalled && is_clearly_faster(self.disk.sync_time(), peer.disk.report.sync_time())
         };
         self.peer(node).is_some_and(|peer| peer.alive && !lags(peer))
-    }
-
-    /// Whether a node is still heard as a leader, and so keeps its followers. A leader with a
-    /// stalled disk decides itself when to give way, except that one of an older release tries so
-    /// only once in a stall.
-    pub(crate) fn is_heard_as_leader(&self, node: NodeId) -> bool {
-        let is_old = || self.level(node).is_some_and(|level| level < Level::RELEASE_0_5);
-        self.peer(node).is_some_and(|peer| peer.alive && !(peer.stalled && is_old()))
     }
 
     /// The disks of all nodes, as the node `me` knows them at `now`.

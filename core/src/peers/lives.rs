@@ -21,7 +21,7 @@ pub(crate) enum Missed {
     TrustedLife,
 }
 
-/// What a heartbeat says about lives, from the level of release 0.7 on.
+/// What a heartbeat says about lives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LivesReport {
     /// The life of the sender is a substitute.
@@ -64,8 +64,8 @@ impl HeardLives {
         self.latest
     }
 
-    /// Takes a heartbeat of the life `heard`, which is the latest one or a new one. A node without
-    /// a ring sends no report at first. It has an empty disk, so its life is a substitute.
+    /// Takes a heartbeat of the life `heard`, which is the latest one or a new one. Without a ring,
+    /// release 0.7 sends no report at first. It has an empty disk, so its life is a substitute.
     pub(crate) fn note(&mut self, heard: Life, report: Option<LivesReport>, has_ring: bool) {
         let latest = core::mem::replace(&mut self.latest, heard);
         let is_substitute = report.map_or(!has_ring, |report| report.is_substitute);
@@ -141,9 +141,6 @@ pub(crate) struct OwnLives {
     ended: Vec<Life>,
     missed: Option<Missed>,
     is_substitute: bool,
-    /// Another node has sent a report. So the cluster has the level, which an empty disk does not
-    /// know yet.
-    has_heard_report: bool,
 }
 
 impl OwnLives {
@@ -176,15 +173,15 @@ impl OwnLives {
         self.is_substitute = false;
     }
 
-    /// The report for a node; `None` if it may not understand one.
-    pub(crate) fn report(&self, heard: &HeardLives, has_level: bool) -> Option<LivesReport> {
-        (has_level || self.has_heard_report).then_some(LivesReport {
+    /// The report for a node.
+    pub(crate) fn report(&self, heard: &HeardLives) -> LivesReport {
+        LivesReport {
             is_substitute: self.is_substitute,
             follows: self.follows,
             is_latest_trusted: heard.is_latest_trusted,
             before: heard.before,
             trusted_before: heard.trusted_before,
-        })
+        }
     }
 
     /// Takes a heartbeat that names the life `latest` of this node. Returns what the disk has
@@ -195,7 +192,6 @@ impl OwnLives {
         latest: Life,
         report: Option<LivesReport>,
     ) -> Option<Missed> {
-        self.has_heard_report |= report.is_some();
         let is_outlived = latest != own && latest.number() >= own.number();
         // The number of `own` is that of a segment, so it may lie far above the missed lives.
         let oldest = self.earlier.first().copied().unwrap_or(self.previous);
@@ -280,7 +276,7 @@ mod tests {
 
     fn judge(lives: &mut OwnLives, present: u64, heard: &[Heard]) -> Option<Missed> {
         let (latest, heard) = hear(heard);
-        lives.judge(own(present), latest, OwnLives::default().report(&heard, true))
+        lives.judge(own(present), latest, Some(OwnLives::default().report(&heard)))
     }
 
     #[test]

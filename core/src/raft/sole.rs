@@ -18,7 +18,7 @@ impl Raft {
     /// Puts off the campaign of a sole voter while other nodes may know more than its disk.
     pub(crate) fn await_news<J: Journal>(&mut self, ring: &Ring, context: &mut Context<'_, J>) {
         let is_due = self.campaign_at.is_some_and(|at| at <= context.now);
-        if !is_due || !self.is_sole_voter() || ring.is_fixed() || ring.members().len() == 1 {
+        if !is_due || !self.is_sole_voter() || ring.members().len() == 1 {
             return;
         }
         let peers = context.peers.peers();

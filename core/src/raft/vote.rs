@@ -88,7 +88,7 @@ impl Raft {
         if leader == self.me {
             return true;
         }
-        leader != candidate && peers.is_heard_as_leader(leader)
+        leader != candidate && peers.alive(leader)
     }
 
     /// Whether a pre-vote would do harm now. These rules serve progress, and safety needs none of

@@ -7,7 +7,7 @@
 
 use crate::context::Context;
 use crate::entry;
-use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::ids::{Index, PartitionId, Term};
 use crate::raft::Raft;
 use crate::replica::write::propose::Batch;
 use crate::store::Store;
@@ -57,11 +57,6 @@ impl Base {
     /// The state of its consensus.
     pub(crate) fn raft(&self) -> &Raft {
         &self.raft
-    }
-
-    /// Whether exactly these nodes vote.
-    pub(crate) fn is_held_by(&self, nodes: &[NodeId]) -> bool {
-        self.raft.config().is_of(nodes)
     }
 
     pub(crate) fn applied(&self) -> Index {

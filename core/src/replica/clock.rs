@@ -38,12 +38,8 @@ use crate::replica::base::Base;
 use crate::replica::transactions::participant::Participant;
 use crate::replica::write::propose::encode_write;
 use crate::resp::ArgsBuffer;
-use crate::ring::Level;
 use crate::store::{Median, Offset};
 use crate::time::{Instant, Now, Stamp, WallTime};
-
-/// The level that the ring needs for offsets in the log.
-const OFFSETS: Level = Level::of("clock offsets");
 
 /// The log gets a new offset if the last one is wrong by this much.
 const OFFSET_STEP_MS: u64 = 1_000;
@@ -63,8 +59,6 @@ const LONGEST_SLEW_MS: i64 = SLEW_FACTOR * OFFSET_STEP_MS.cast_signed();
 pub(crate) struct Noting {
     /// The entry with the last offset that was proposed here.
     proposed: Index,
-    /// Whether an offset waits for the level of the cluster.
-    lacks_level: bool,
     /// The last offset in the log, applied or not, while this replica leads.
     last: Option<Offset>,
     /// The last turn that has found the skew in the log right.
@@ -198,23 +192,15 @@ impl Noting {
 
     /// The skew, if this log takes it.
     fn skew_to_log(&self, base: &Base, context: &Context<'_>) -> Option<i64> {
-        let takes_skew = context.ring.level() >= Level::RELEASE_0_5 && base.id != PartitionId::RING;
-        takes_skew.then(|| self.skew(base, context))
+        (base.id != PartitionId::RING).then(|| self.skew(base, context))
     }
 
-    /// The level that the cluster needs before this leader can note its offset.
-    #[inline]
-    pub(crate) fn wanted_level(&self, base: &Base) -> Option<Level> {
-        (self.lacks_level && base.raft.leads()).then_some(OFFSETS)
-    }
-
-    /// Whether the log needs a new offset, and can take it now. Notes if only the level of the
-    /// cluster keeps it from that.
+    /// Whether the log needs a new offset, and can take it now.
     ///
     /// `matters`: whether the log needs it even without deadlines.
     #[inline]
     fn needs_offset(
-        &mut self,
+        &self,
         base: &Base,
         participant: &Participant,
         matters: bool,
@@ -233,14 +219,7 @@ impl Noting {
             return false;
         }
         // The store shows the old offset until the new one is applied.
-        if self.proposed > base.applied {
-            return false;
-        }
-        if context.ring.level() < OFFSETS {
-            self.lacks_level = true;
-            return false;
-        }
-        true
+        self.proposed <= base.applied
     }
 }
 
@@ -267,7 +246,6 @@ impl Replica {
     /// Proposes the offsets to the wall clocks, if those in the log are far off.
     #[inline]
     pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
-        self.noting.lacks_level = false;
         let matters = self.base.store.offset().is_some() || self.base.keeps_pace(context);
         let may_matter = matters || self.base.store.may_expire();
         if may_matter && self.noting.needs_offset(&self.base, &self.participant, matters, context) {
@@ -280,9 +258,8 @@ impl Replica {
     pub(super) fn note_lost_time(&mut self, context: &mut Context<'_>) {
         self.noting.last = self.base.last_offset();
         let lags = self.base.clock(context).0 + OFFSET_STEP_MS <= context.now.wall.0;
-        let takes_offsets = || self.base.id != PartitionId::RING && context.ring.level() >= OFFSETS;
         if lags
-            && takes_offsets()
+            && self.base.id != PartitionId::RING
             && self.noting.needs_offset(&self.base, &self.participant, true, context)
         {
             self.log_offset(context);

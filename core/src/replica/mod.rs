@@ -461,9 +461,6 @@ impl Replica {
             if let Some(expiry) = self.expiry_deadline(context) {
                 sooner(expiry);
             }
-            if self.noting.wanted_level(&self.base).is_some() {
-                sooner(now.mono.plus(config.timing.resend_every));
-            }
             // Nothing comes between the parts of a large batch.
             let scrub = self.scrub.deadline(now.mono, config);
             if let Some(scrub) = scrub.filter(|_| !self.base.batch.is_cut()) {

@@ -75,8 +75,6 @@ impl Level {
     pub const RELEASE_0_7: Self = Self::of("the features of 0.7");
     /// The same for release 0.8.
     pub const RELEASE_0_8: Self = Self::of("the features of 0.8");
-    /// The highest level that the use of a feature brings. Programs rely on that, so it stays.
-    pub(crate) const LAST_ON_USE: Self = Self::RELEASE_0_3;
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

@@ -172,29 +172,16 @@ impl Ring {
     pub fn found(placement: &Placement, mut founders: Vec<Member>, settings: Settings) -> Self {
         founders.sort_by_key(|member| member.node);
         let members = founders.into_iter().map(|member| (member, State::In)).collect();
-        let settings = Settings { partitions: Some(placement.partitions()), ..settings };
-        let mut ring = Self { settings, members, level: Level::FIRST, ..Self::fixed(placement) };
-        let voters = ring.choose_voters(&Silent::default());
-        ring.rows.replace(0, Row::new(&voters));
-        ring
-    }
-
-    /// A ring that never changes, because partition 0 has no replicas. It has the highest level.
-    pub fn fixed(placement: &Placement) -> Self {
         let mut rows = Rows::default();
         rows.push(Row::new(&[]));
         placement.each_partition().for_each(|id| rows.push(Row::new(placement.replicas(id))));
-        Self {
+        let mut ring = Self {
             id: 0,
             epoch: Epoch(0),
-            settings: Settings {
-                factor: Some(placement.factor()),
-                partitions: Some(placement.partitions()),
-                ..Settings::default()
-            },
-            members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
+            settings: Settings { partitions: Some(placement.partitions()), ..settings },
+            members,
             rows,
-            level: Level::SPOKEN,
+            level: Level::FIRST,
             third_replica: false,
             atomic_multi_key: false,
             migration: Migration::None,
@@ -211,7 +198,17 @@ impl Ring {
             users: 0,
             settled: Epoch(0),
             outdated: false,
-        }
+        };
+        let voters = ring.choose_voters(&Silent::default());
+        ring.rows.replace(0, Row::new(&voters));
+        ring
+    }
+
+    /// The first ring of founders that differ in nothing, with the factor of their placement.
+    pub fn of_equals(placement: &Placement) -> Self {
+        let founders = placement.nodes().iter().copied().map(Member::new).collect();
+        let settings = Settings { factor: Some(placement.factor()), ..Settings::default() };
+        Self::found(placement, founders, settings)
     }
 
     /// The first ring, for a node that has seen or heard of a later one with other nodes. It
@@ -236,11 +233,6 @@ impl Ring {
     /// Tells apart clusters that were founded with the same settings. 0 before the founding.
     pub fn id(&self) -> u64 {
         self.id
-    }
-
-    /// Whether this is [`Ring::fixed`].
-    pub fn is_fixed(&self) -> bool {
-        self.rows.at(0).target.is_empty()
     }
 
     /// Grows with each change.

@@ -33,7 +33,7 @@ pub struct Greeting {
     pub ring: RingFacts,
     /// Its settings for the whole cluster.
     pub settings: SharedSettings,
-    /// What it adds in reply to an inquiry. Releases before 0.6 add nothing.
+    /// What it adds in reply to an inquiry.
     pub statement: Option<Statement>,
 }
 

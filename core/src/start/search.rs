@@ -83,8 +83,6 @@ pub struct Search {
     callers: BTreeMap<SocketAddr, Instant>,
     /// The callers that the last round has shown to be of another cluster.
     foreign: BTreeSet<SocketAddr>,
-    /// The empty nodes of older releases that have asked this one, and when. They open no port.
-    newcomers: BTreeMap<SocketAddr, Instant>,
     /// Members of rival clusters. The next round asks each where it expects this node.
     rivals: Vec<SocketAddr>,
     /// See [`Search::awaits_peers`].
@@ -103,7 +101,7 @@ impl Search {
             pasts: BTreeSet::new(),
             callers: BTreeMap::new(),
             foreign: BTreeSet::new(),
-            newcomers: BTreeMap::new(),
+
             rivals: Vec::new(),
             awaits_peers: false,
         }
@@ -129,13 +127,6 @@ impl Search {
     /// Takes a look at the directory, which has no identity: whether it shows a past all the same.
     pub fn looked(&mut self, shows_past: bool) {
         self.is_orphaned = shows_past;
-    }
-
-    /// A node of an older release has asked for a cluster to join, so its directory is empty.
-    pub fn asked_by_newcomer(&mut self, address: SocketAddr, now: Instant) {
-        if self.newcomers.len() < self.config.peers.len() || self.newcomers.contains_key(&address) {
-            self.newcomers.insert(address, now);
-        }
     }
 
     /// Another node has sent its greeting.
@@ -165,7 +156,6 @@ impl Search {
     pub fn decide(&mut self, answers: &[Answer], now: Instant) -> Decision {
         let peers: Vec<_> = answers.iter().filter(|it| it.peer().is_some()).collect();
         assert_eq!(peers.len(), self.config.peers.len(), "each peer has an answer");
-        self.newcomers.retain(|_, asked_at| now.since(*asked_at) < CALL_COUNTS_FOR);
         self.sort_callers(&peers, answers, now);
 
         let mut heard = self.leads(&peers, answers);
@@ -323,10 +313,7 @@ impl Search {
 
     /// The peers that have not answered in this round.
     fn silent(&self, peers: &[&Answer]) -> Vec<String> {
-        let is_silent = |it: &&&Answer| {
-            let has_asked = it.first_address().is_some_and(|at| self.newcomers.contains_key(&at));
-            !has_asked && !it.is_complete(self.config.address)
-        };
+        let is_silent = |it: &&&Answer| !it.is_complete(self.config.address);
         peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect()
     }
 

@@ -224,11 +224,6 @@ impl Store {
         self.changes.dirty.is_some()
     }
 
-    /// The keyspaces that FLUSHDB or FLUSHALL has emptied meanwhile.
-    pub(crate) fn cleared(&self) -> KeyspaceSet {
-        self.changes.cleared
-    }
-
     /// The same, once. [`Store::dirty_keys`] then has all other changes.
     pub(crate) fn take_cleared(&mut self) -> KeyspaceSet {
         core::mem::take(&mut self.changes.cleared)

@@ -103,7 +103,7 @@ impl<'b> Block<'b> {
 impl Wal {
     /// The term of an entry, if all entries after it can be read from the segments.
     pub(crate) fn stored_term(&self, partition: PartitionId, index: Index) -> Option<Term> {
-        self.partitions.get(&partition).filter(|_| self.reads.are_on)?.places.term(index)
+        self.partitions.get(&partition)?.places.term(index)
     }
 
     /// The approximate bytes of the entries after `index` that the segments hold.

@@ -159,25 +159,14 @@ impl Wal {
     }
 
     /// Recovery no longer needs a segment.
-    pub(super) fn retire_segment(&mut self, number: u64, bytes: u64, disk: &mut DiskBatch) {
-        if !self.reads.are_on {
-            return self.remove_segment(number, disk);
-        }
+    pub(super) fn retire_segment(&mut self, number: u64, bytes: u64) {
         self.kept.segments.push_back((number, bytes));
         self.kept.bytes += bytes;
         self.kept.has_grown = true;
     }
 
     /// Recovery no longer needs a snapshot.
-    pub(super) fn retire_snapshot(
-        &mut self,
-        id: PartitionId,
-        it: SnapshotFile,
-        disk: &mut DiskBatch,
-    ) {
-        if !self.reads.are_on {
-            return self.remove_snapshot(id, it.file_id(id), disk);
-        }
+    pub(super) fn retire_snapshot(&mut self, id: PartitionId, it: SnapshotFile) {
         self.kept.snapshots.push(StoredSnapshot::whole(id, it));
         self.kept.bytes += it.bytes;
         self.kept.has_grown = true;

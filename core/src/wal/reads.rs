@@ -38,8 +38,6 @@ pub(crate) struct Follower {
 /// The wanted reads of an engine, and the one under way.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
-    /// See [`crate::config::EngineConfig::reads_files`].
-    pub(crate) are_on: bool,
     wanted: BTreeMap<Follower, Spot>,
     /// The followers whose copies from files are under way, and until when that holds.
     copies: BTreeMap<Follower, Instant>,
@@ -54,7 +52,6 @@ pub(crate) struct Reads {
 impl Reads {
     /// Replaces what a follower waits for.
     pub(crate) fn want(&mut self, follower: Follower, spot: Option<Spot>) {
-        assert!(self.are_on || spot.is_none(), "the driver would not answer");
         match spot {
             Some(spot) => self.wanted.insert(follower, spot),
             None => self.wanted.remove(&follower),

@@ -235,7 +235,6 @@ impl Wal {
         partition: PartitionId,
         snapshot: SnapshotFile,
         installed: bool,
-        disk: &mut DiskBatch,
     ) {
         let log = self.partition(partition);
         let replaced = log.durable.replace(snapshot);
@@ -244,7 +243,7 @@ impl Wal {
         }
         log.trim();
         if let Some(replaced) = replaced {
-            self.retire_snapshot(partition, replaced, disk);
+            self.retire_snapshot(partition, replaced);
         }
         self.trim_due = true;
         self.sum_snapshots();

@@ -20,15 +20,9 @@ pub(crate) const MARK_DELAY: Span = Span::millis(5);
 /// The syncs and reports of a log.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    /// See [`crate::config::EngineConfig::syncs_overlap`].
-    pub(super) overlap: bool,
-    /// Whether every release that may open the log knows early segments.
-    pub(super) allows_early: bool,
-    /// The request in flight in each [`Queue`]. Unless syncs overlap, there is at most one in all.
+    /// The request in flight in each [`Queue`].
     queues: [Option<(SyncToken, InFlight)>; 3],
     last_token: SyncToken,
-    /// Whether the last sync was for a snapshot: the next one is for the log.
-    snapshot_was_last: bool,
     /// When to sync entries that were reported durable before a sync.
     deadline: Option<Instant>,
     /// Since when only a mark is left to write, and how long it may wait.
@@ -52,16 +46,12 @@ enum Queue {
 
 impl Syncs {
     fn is_free(&self, queue: Queue) -> bool {
-        if self.overlap {
-            self.queues[queue as usize].is_none()
-        } else {
-            self.queues.iter().all(Option::is_none)
-        }
+        self.queues[queue as usize].is_none()
     }
 
     /// The slowest request in flight that the log may have to wait for.
     fn awaited(&self) -> Option<&(SyncToken, InFlight)> {
-        self.queues.iter().flatten().find(|(_, it)| !self.overlap || it.queue() != Queue::Snapshots)
+        self.queues.iter().flatten().find(|(_, it)| it.queue() != Queue::Snapshots)
     }
 
     fn may_write(&self) -> bool {
@@ -93,16 +83,6 @@ impl InFlight {
 }
 
 impl Wal {
-    /// See [`crate::config::EngineConfig::syncs_overlap`].
-    pub(crate) fn set_overlap(&mut self, overlap: bool) {
-        self.syncs.overlap = overlap;
-    }
-
-    /// Says whether the log may have early segments: see `FORMAT.md`.
-    pub(crate) fn allow_early_segments(&mut self, allows: bool) {
-        self.syncs.allows_early = allows;
-    }
-
     /// Lets a mark wait this long for a record. At first, it does not wait.
     pub(crate) fn delay_marks(&mut self, delay: Span) {
         self.syncs.mark_delay = delay;
@@ -224,7 +204,7 @@ impl Wal {
     }
 
     fn wants_early_segments(&self) -> bool {
-        self.syncs.overlap && self.syncs.allows_early && self.fsync != Fsync::Always
+        self.fsync != Fsync::Always
     }
 
     fn has_checkpoint(&self) -> bool {
@@ -241,7 +221,7 @@ impl Wal {
         let only_compacts = |it: &Pending| {
             matches!(it.what, Completion::Trim(_) | Completion::Snapshot { installed: false, .. })
         };
-        let at = self.pending.iter().position(|it| !(self.syncs.overlap && only_compacts(it)))?;
+        let at = self.pending.iter().position(|it| !only_compacts(it))?;
         (self.pending[at].end <= end && self.needs_no_sync(&self.pending[at])).then_some(at)
     }
 
@@ -289,17 +269,12 @@ impl Wal {
         self.syncs.deadline = Instant::earlier(self.syncs.deadline, Some(deadline));
     }
 
-    /// Requests what is due in each free queue. Without overlap, the log and snapshots take turns.
+    /// Requests what is due in each free queue.
     fn request_syncs(&mut self, now: Instant, disk: &mut DiskBatch) {
         use Queue::{Log, Reports, Snapshots};
-        let order = match self.syncs {
-            Syncs { overlap: true, .. } => [Reports, Log, Snapshots],
-            Syncs { snapshot_was_last: true, .. } => [Log, Reports, Snapshots],
-            Syncs { .. } => [Snapshots, Log, Reports],
-        };
         let segment = FileId::Segment(self.number);
         let written = self.written_end();
-        for queue in order {
+        for queue in [Reports, Log, Snapshots] {
             let due = match queue {
                 _ if !self.syncs.is_free(queue) => None,
                 Log => self
@@ -332,7 +307,6 @@ impl Wal {
             Queue::Reports => self.plan_sync(now),
             Queue::Log | Queue::Snapshots => {}
         }
-        self.syncs.snapshot_was_last = queue == Queue::Snapshots;
         self.syncs.queues[queue as usize] = Some((token, target));
     }
 

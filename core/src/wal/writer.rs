@@ -507,7 +507,7 @@ impl Wal {
             }
             Completion::Notify(notice) => durable(notice),
             Completion::Snapshot { partition, snapshot, installed } => {
-                self.snapshot_durable(partition, snapshot, installed, disk);
+                self.snapshot_durable(partition, snapshot, installed);
                 durable(Durable::Snapshot {
                     partition,
                     index: snapshot.index,
@@ -520,7 +520,7 @@ impl Wal {
                 self.trim_due = true;
                 self.sum_snapshots();
             }
-            Completion::Trim(oldest) => self.remove_before(oldest, disk),
+            Completion::Trim(oldest) => self.remove_before(oldest),
         }
     }
 
@@ -564,13 +564,13 @@ impl Wal {
         }
     }
 
-    fn remove_before(&mut self, oldest: u64, disk: &mut DiskBatch) {
+    fn remove_before(&mut self, oldest: u64) {
         while let Some(&(number, bytes)) = self.segments.front()
             && number < oldest
         {
             self.segments.pop_front();
             self.bytes -= bytes;
-            self.retire_segment(number, bytes, disk);
+            self.retire_segment(number, bytes);
         }
         self.holes.retain(|hole| hole.segment >= oldest);
     }

@@ -2,12 +2,12 @@
 //! connect hosts, and each decides in its own way when they take turns.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::outputs::{DiskBatch, DiskOp, FileId};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
+use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
 use driftless_core::{
@@ -140,15 +140,11 @@ pub(crate) fn placement(nodes: usize, partitions: u32, factor: usize) -> Placeme
     Placement::first(&sites, partitions, factor)
 }
 
-/// Begins the recovery from some files.
-pub(crate) fn recovery(
-    config: EngineConfig,
-    placement: &Arc<Placement>,
-    seed: u64,
-    files: &Files,
-) -> Recovery {
+/// Begins the recovery from some files. `first` is the ring of the founders.
+pub(crate) fn recovery(config: EngineConfig, first: Ring, seed: u64, files: &Files) -> Recovery {
     let listing: Vec<_> = files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
-    Recovery::new(config, placement, Seed::from_number(seed), &listing)
+    let me = Member::new(config.node);
+    Recovery::new(config, (first, me), Seed::from_number(seed), &listing)
 }
 
 /// Carries out the writes and removals of a batch.

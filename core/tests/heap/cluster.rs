@@ -3,14 +3,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
-use std::sync::Arc;
 
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::command::connection::Buffered;
 use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::ring::{Level, Member, Ring, Settings};
+use driftless_core::ring::{Level, Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, DiskOp, Engine, EngineId, Instant, NodeId, Now, Outputs,
@@ -56,14 +55,12 @@ impl Cluster {
         let share = |budget: Budget, holder| budget.with_share(holder, SHARE / HOLDERS.len());
         let budget = HOLDERS.into_iter().fold(Budget::default(), share);
         let limits = Limits { result_bytes: ITEM, ..Limits::default() };
-        let mut cluster = Self::with(1, &limits, budget, Ring::fixed);
-        cluster.run(2_000);
-        cluster
+        Self::founded(1, &limits, budget)
     }
 
     /// Four partitions of each kind and a coordinator, without a memory limit.
     pub(crate) fn sharded() -> Self {
-        Self::founded(&Limits { shares_entries: true, ..Limits::default() }, Budget::default())
+        Self::founded(4, &Limits { shares_entries: true, ..Limits::default() }, Budget::default())
     }
 
     /// The same in a process whose clients have half an [`ITEM`] at each engine.
@@ -71,14 +68,11 @@ impl Cluster {
         let share = |budget: Budget, holder| budget.with_share(holder, ITEM / 2 / HOLDERS.len());
         let holders = HOLDERS.into_iter().chain([Holder::Links]);
         let budget = holders.fold(Budget::of_process(8 << 30), share);
-        Self::founded(&Limits { result_bytes: ITEM, ..Limits::default() }, budget)
+        Self::founded(4, &Limits { result_bytes: ITEM, ..Limits::default() }, budget)
     }
 
-    fn founded(limits: &Limits, budget: Budget) -> Self {
-        let mut cluster = Self::with(4, limits, budget, |placement| {
-            let founders = placement.nodes().iter().copied().map(Member::new).collect();
-            Ring::found(placement, founders, Settings::default())
-        });
+    fn founded(partitions: u32, limits: &Limits, budget: Budget) -> Self {
+        let mut cluster = Self::with(partitions, limits, budget);
         for place in 0..cluster.places() {
             cluster
                 .give(place, |turn| turn.levels(&[1, 2, 3].map(|id| (NodeId(id), Level::SPOKEN))));
@@ -87,14 +81,9 @@ impl Cluster {
         cluster
     }
 
-    fn with(
-        partitions: u32,
-        limits: &Limits,
-        budget: Budget,
-        ring: fn(&Placement) -> Ring,
-    ) -> Self {
+    fn with(partitions: u32, limits: &Limits, budget: Budget) -> Self {
         let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
-        let placement = Arc::new(Placement::first(&sites, partitions, 3));
+        let placement = Placement::first(&sites, partitions, 3);
         let engines = Vec::new();
         let clients = BTreeMap::new();
         let mut cluster = Self {
@@ -113,9 +102,9 @@ impl Cluster {
             config.engines = ENGINES as u8;
             config.limits = limits.clone();
             config.budget = budget;
-            let ring = ring(&placement).with_eventual(KeyspaceSet(2));
-            let recovery = Recovery::new(config, &placement, Seed::from_number(place as u64), &[]);
-            let recovery = recovery.with_ring(ring, Member::new(node));
+            let ring = Ring::of_equals(&placement).with_eventual(KeyspaceSet(2));
+            let seed = Seed::from_number(place as u64);
+            let recovery = Recovery::new(config, (ring, Member::new(node)), seed, &[]);
             let mut out = Outputs::default();
             let engine = recovery.finish(cluster.now(), &mut out).expect("there are no files");
             cluster.engines.push((engine, VecDeque::new()));

@@ -91,7 +91,7 @@ impl Connection {
         if let Some(prefix) = self.counting.prefix() {
             let words = std::iter::once(prefix).chain(command.iter().map(AsRef::as_ref));
             match self.round_trip(&words.collect::<Vec<_>>())? {
-                // Releases up to 0.4 know no prefix.
+                // Other servers know no prefix.
                 Answer::Error(why) if why.starts_with("ERR unknown command") => {
                     self.counting = Counting::Counted;
                 }

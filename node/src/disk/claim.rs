@@ -104,6 +104,11 @@ impl Identity {
         toml::from_str(&text).map(Some).map_err(unreadable)
     }
 
+    /// Whether the directory has the format of a level, or a later one.
+    pub(crate) fn has_level(&self, level: Level) -> bool {
+        self.format >= format_of(level)
+    }
+
     pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
         replace(path, IDENTITY, &toml::to_string(self).map_err(io::Error::other)?)
     }
@@ -231,7 +236,7 @@ impl Claim {
         let level =
             if settings.shared.eventual.is_empty() { Level::FIRST } else { Level::EVENTUAL };
         let identity = Identity {
-            format: format_of(level.max(settings.membership.level())),
+            format: format_of(level.max(level_of(settings.membership))),
             node: settings.node.0,
             instance: 0,
             membership: settings.membership,
@@ -360,7 +365,8 @@ impl Disks for Claim {
         refuse_beside_rescue(&self.path)?;
         let used = self.check_identity()?;
         self.check_past()?;
-        Ok(Found { instance: self.identity.instance, used })
+        let has_risen = Identity::read(&self.path)?.is_some_and(|it| it.has_level(Level::LOWEST));
+        Ok(Found { instance: self.identity.instance, used, has_risen })
     }
 
     fn changes_engines(&self) -> bool {
@@ -442,7 +448,7 @@ impl Disks for Claim {
     fn change_membership(&mut self, change: &dyn Fn(&mut Membership)) -> io::Result<()> {
         change_identity(&self.path, |identity| {
             change(&mut identity.membership);
-            identity.format = identity.format.max(format_of(identity.membership.level()));
+            identity.format = identity.format.max(format_of(level_of(identity.membership)));
         })
     }
 
@@ -466,7 +472,13 @@ pub(crate) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeErro
     })
 }
 
-pub(crate) fn format_of(level: Level) -> u32 {
+/// The level that a release must speak to honour a membership.
+fn level_of(membership: Membership) -> Level {
+    let has_secrets = membership.hash_secret.is_some() || membership.demands_proofs;
+    if has_secrets { Level::SECRETS } else { Level::FIRST }
+}
+
+pub(super) fn format_of(level: Level) -> u32 {
     FIRST_FORMAT + u32::from(level.0)
 }
 

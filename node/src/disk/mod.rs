@@ -38,7 +38,7 @@ use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
 pub(crate) use accepted_loss::AcceptedLoss;
 pub use claim::{Claim, SetEngines, recall, vacant_directory};
-pub(crate) use claim::{IDENTITY, Identity, LOGINS, format_of, lock_directory, replace};
+pub(crate) use claim::{IDENTITY, Identity, LOGINS, lock_directory, replace};
 pub use directory::Directory;
 pub(crate) use drafts::{draft_of, finish_drafts, sync};
 pub(crate) use errors::{is_damage, with_advice};
@@ -169,6 +169,8 @@ pub struct Found {
     pub instance: u64,
     /// Whether this node has run there before.
     pub used: bool,
+    /// Whether it has left the releases behind that do not speak [`Level::LOWEST`].
+    pub has_risen: bool,
 }
 
 /// Provides the disks of a node's engines.

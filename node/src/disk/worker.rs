@@ -83,7 +83,7 @@ struct State {
 }
 
 impl DiskQueue {
-    /// The queues for [`driftless_core::config::EngineConfig::syncs_overlap`].
+    /// The queues for syncs of the log, syncs of snapshots and reports, which may overlap.
     pub(crate) fn overlapping(
         disk: Box<dyn Disk>,
         fsync: Fsync,

@@ -22,7 +22,6 @@ pub(super) struct Inputs {
     /// New addresses of the nodes.
     pub(super) addresses: Option<Arc<[NodeAddress]>>,
     pub(super) levels: Option<Arc<[(NodeId, Level)]>>,
-    pub(super) raise: Option<Level>,
     pub(super) saves: Option<Box<Saves>>,
     /// The node is about to stop. The engine may transfer leaderships for this long.
     pub(super) retire: Option<Span>,
@@ -47,9 +46,6 @@ impl Inputs {
         }
         if let Some(saves) = self.saves.take() {
             turn.give(&Input::Saves(saves));
-        }
-        if let Some(level) = self.raise.take() {
-            turn.give(&Input::Raise(level));
         }
         for (number, outcomes) in self.secrets.drain(..) {
             turn.give(&Input::SecretsDone(number, outcomes));

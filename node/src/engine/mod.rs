@@ -45,9 +45,7 @@ use crate::disk::{AcceptedLoss, DiskQueue, FileReader};
 use crate::error::NodeError;
 use crate::events::PartitionChanges;
 use crate::inbox::Token;
-// Release 0.1 had these types here.
-#[doc(hidden)]
-pub(crate) use crate::inbox::{Inbox, Note};
+use crate::inbox::{Inbox, Note};
 use crate::link::Links;
 use crate::long_commands::LongCommands;
 use crate::memory::HeapWatch;
@@ -400,7 +398,6 @@ impl Driver {
                 }
                 Note::Addresses(addresses) => self.inputs.addresses = Some(addresses),
                 Note::Levels(levels) => self.inputs.levels = Some(levels),
-                Note::Raise(level) => self.inputs.raise = Some(level),
                 Note::Disconnect(node) => self.peers.lose(node),
                 Note::Liveness(node, liveness) => {
                     if liveness == Liveness::Left {

@@ -1,12 +1,10 @@
 //! Recovery of an engine from its files.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::config::EngineConfig;
-use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
@@ -29,7 +27,6 @@ const TELL_EVERY: Span = Span::millis(5_000);
 /// What the recovery of an engine knows before it reads a file.
 pub(crate) struct RecoveryPlan<'a> {
     pub(crate) config: EngineConfig,
-    pub(crate) placement: &'a Arc<Placement>,
     /// The ring with which the cluster was founded.
     pub(crate) first: Ring,
     pub(crate) me: Member,
@@ -47,7 +44,7 @@ pub(crate) fn recover(
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
-    let RecoveryPlan { mut config, placement, first, me, seed, all_keys, loading } = plan;
+    let RecoveryPlan { mut config, first, me, seed, all_keys, loading } = plan;
     let listing = list(disk)?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
@@ -62,13 +59,12 @@ pub(crate) fn recover(
     limits.segment_bytes =
         (limits.volume_bytes / LEAST_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
     recorder.start(|| {
-        let start =
-            EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
+        let start = EngineStart::new(clock.now(), &config, (&first, &me), seed, &listing);
         Entry::Engine(Box::new(start))
     });
     let id = config.engine;
     let engines = usize::from(config.engines.max(1));
-    let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
+    let mut recovery = Recovery::new(config, (first, me), seed, &listing);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();

@@ -48,8 +48,6 @@ pub(crate) enum Note {
     Addresses(Arc<[NodeAddress]>),
     /// The levels of the protocol that all known nodes speak.
     Levels(Arc<[(NodeId, Level)]>),
-    /// The node wants the cluster to have this level.
-    Raise(Level),
     /// The connection to this node must end.
     Disconnect(NodeId),
     /// Gossip has changed its verdict on a node.

@@ -11,26 +11,34 @@ use tokio::time::sleep;
 
 use super::admit::NO_NUMBER;
 use super::greeting::greeting_of;
+use super::versions::has_risen;
 use super::{Hello, HelloError, Links};
 use crate::net;
 
 /// Attempts to reach a process that uses this node's number.
 const DUPLICATE_TRIES: u32 = 10;
 
+/// The outcome of [`Links::discover`].
+#[derive(Debug)]
+pub(crate) struct Discovered {
+    /// The addresses that did not answer.
+    pub(crate) silent: Vec<SocketAddr>,
+    /// The node addresses of the others.
+    pub(crate) found: Vec<SocketAddr>,
+    /// A node of an older release, unless a member has shown that the cluster does without those.
+    pub(crate) too_old: Option<SocketAddr>,
+}
+
 impl Links {
     /// Asks the nodes at these addresses for their settings, and for the last known address of this
-    /// node.
-    ///
-    /// Returns the addresses that did not answer, and the node addresses of the others. `peers` may
-    /// name any of their doors.
-    pub(crate) async fn discover(
-        self: &Arc<Self>,
-        peers: &[SocketAddr],
-    ) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
+    /// node. `peers` may name any of their doors.
+    pub(crate) async fn discover(self: &Arc<Self>, peers: &[SocketAddr]) -> Discovered {
         let mut probed = BTreeSet::from([self.advertised]);
         let mut next: BTreeSet<_> = peers.iter().copied().collect();
         let mut silent = Vec::new();
         let mut found = Vec::new();
+        let mut too_old = None;
+        let mut is_left_behind = false;
         while !next.is_empty() {
             let fresh: Vec<_> =
                 std::mem::take(&mut next).into_iter().filter(|at| probed.insert(*at)).collect();
@@ -49,6 +57,7 @@ impl Links {
                         self.former.note_peer(address.to_string(), theirs.node);
                         next.extend(theirs.heard_at);
                         found.push(theirs.address);
+                        is_left_behind |= has_risen(&theirs);
                     }
                     Ok((address, Err(HelloError::Unproven))) if !self.is_serving() => {
                         tracing::error!(
@@ -58,13 +67,17 @@ impl Links {
                         );
                         silent.push(address);
                     }
+                    Ok((address, Err(HelloError::TooOld))) => {
+                        too_old = Some(address);
+                        silent.push(address);
+                    }
                     Ok((address, Err(_))) => silent.push(address),
                     Err(_) => (),
                 }
             }
         }
         self.vet(Vetting::compare_settings);
-        (silent, found)
+        Discovered { silent, found, too_old: too_old.filter(|_| !is_left_behind) }
     }
 
     /// Repeats the discovery until all silent peers have answered. Sends their node addresses to
@@ -78,7 +91,7 @@ impl Links {
         net::spawn(async move {
             while !silent.is_empty() {
                 sleep(links.reconnect).await;
-                let (still, found) = links.discover(&silent).await;
+                let Discovered { silent: still, found, .. } = links.discover(&silent).await;
                 silent = still;
                 for address in found {
                     // The receiver is gone once the node stops.

@@ -1,7 +1,7 @@
 //! Decides which connections and datagrams count as those of members.
 //!
 //! A node with a secret always proves it if the other side can. Until it *demands* proofs, it also
-//! talks to nodes that cannot: those of release 0.1, and those that have no secret yet.
+//! talks to nodes that cannot: those that have no secret yet.
 //!
 //! While the secret changes, a node has two, and uses the one that the other side knows. Without a
 //! cluster secret, a proof is only the first step: the [`Screen`] has the last word.
@@ -12,7 +12,7 @@ mod dial;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -130,7 +130,7 @@ impl Guard {
         let host = stream.peer_addr()?.ip();
         let mut head = [0; HEAD_BYTES];
         stream.read_exact(&mut head).await?;
-        let accepted = self.accept_after(tls, (host, head), stream, node, answer).await;
+        let accepted = self.accept_after(tls, head, stream, node, answer).await;
         if let Err(error) = &accepted {
             versions::log_error(host, error);
         }
@@ -140,11 +140,11 @@ impl Guard {
         accepted
     }
 
-    /// The same, once the first bytes of a host have been read.
+    /// The same, once the first bytes have been read.
     async fn accept_after(
         &self,
         tls: &Tls,
-        (host, head): (IpAddr, [u8; HEAD_BYTES]),
+        head: [u8; HEAD_BYTES],
         stream: &mut Stream,
         node: NodeId,
         answer: impl FnOnce(&Greeting) -> Option<Hello>,
@@ -158,14 +158,10 @@ impl Guard {
             let theirs = Hello::receive_after(head, stream).await?;
             let verdict = if self.demands() { Verdict::Refuse } else { judge(&theirs, None, None) };
             if verdict == Verdict::Refuse {
-                versions::log_if_too_old(host, &theirs);
                 return Err(proof::refuse(stream).await);
             }
             let theirs = self.unproven(theirs);
             let Some(ours) = answer(&theirs) else { return Ok(theirs) };
-            if ours.names_level() {
-                versions::log_if_too_old(host, &theirs.hello);
-            }
             veiled(ours, verdict == Verdict::Hold).send(stream).await?;
             return Ok(theirs);
         }
@@ -350,7 +346,7 @@ fn report(node: NodeId, path: &str) -> Vec<u8> {
     [&node.0.to_le_bytes(), path.as_bytes()].concat()
 }
 
-/// Whether the other side has hung up, as release 0.1 does.
+/// Whether the other side has hung up.
 pub(super) fn has_hung_up(error: &HelloError) -> bool {
     use io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(error, HelloError::Io(it) if matches!(it.kind(), ConnectionReset | UnexpectedEof))
@@ -371,7 +367,7 @@ mod tests {
         Guard::new(&Settings::check(&flags).unwrap(), demands)
     }
 
-    const AT: SocketAddr = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
+    const AT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
 
     /// What the dialer and node 2 learn of each other, if the dialer means to reach node `to`.
     fn handshake(dialer: &Guard, acceptor: &Guard, to: u32) -> [Option<Trust>; 2] {

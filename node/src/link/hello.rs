@@ -4,9 +4,9 @@
 //! On the wire: magic `DRFT`, version (u16), length of the body (u16), the body, CRC-32C of all
 //! before. All numbers are little-endian.
 //!
-//! Once a cluster is above level 0, the body ends with its level and its eventual keyspaces. If it
-//! has drawn the secret of its hashes, the body ends with these two and that secret. Nodes of level
-//! 0 cannot read such a body, so they never connect to that cluster.
+//! The body ends with the level of the sender's ring, its eventual keyspaces, and the secret of the
+//! hashes if it has one. A node hangs up on a level that it does not speak, and this release names
+//! at least [`Level::LOWEST`]. So older ones never connect. Level 0 without a secret has no such end.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,6 +19,7 @@ use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::LAST_RELEASE;
 use crate::net::{MAGIC, Stream};
 use crate::settings::{RingSummary, Shared};
 
@@ -70,7 +71,7 @@ pub struct Admission {
     /// From a new node: the least number to reserve for it. The answer has the reserved one. 0:
     /// none.
     pub number: u32,
-    /// In the answer: the password is wrong. From a dialer: its release knows levels.
+    /// In the answer: the password is wrong.
     pub refused: bool,
 }
 
@@ -89,6 +90,9 @@ pub enum HelloError {
     /// The other node's cluster uses features that this release lacks.
     #[error("its cluster has level {} of the protocol, this node speaks {}: upgrade it", .0.0, Level::SPOKEN.0)]
     Level(Level),
+    /// The other node does not speak [`Level::LOWEST`].
+    #[error("the other node runs a release before {LAST_RELEASE}")]
+    TooOld,
     /// The two nodes do not share the secret of the cluster.
     #[error("the two nodes do not have the same cluster-secret or password")]
     Unproven,
@@ -129,7 +133,7 @@ impl Hello {
     }
 
     /// Whether the body goes on beyond what release 0.1 can read.
-    pub(super) fn names_level(&self) -> bool {
+    fn names_level(&self) -> bool {
         self.ring.level > Level::FIRST || self.hash_secret.is_some()
     }
 

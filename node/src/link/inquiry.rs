@@ -11,8 +11,7 @@
 //! ```
 //!
 //! Both messages are a length (u32, little-endian) and a JSON object, whose unknown fields are
-//! skipped. A release before 0.6 takes the `Hello` for the question of a new node. It answers that,
-//! and closes the connection.
+//! skipped.
 
 use std::io;
 use std::net::SocketAddr;
@@ -101,6 +100,8 @@ pub(super) struct Asked {
     pub(super) greetings: Vec<(SocketAddr, Greeting)>,
     /// Why an address seems silent, if one side has refused the certificate of the other.
     pub(super) objection: Option<String>,
+    /// An address at which an older release runs.
+    pub(super) too_old: Option<SocketAddr>,
 }
 
 impl Asker<'_> {
@@ -125,6 +126,7 @@ impl Asker<'_> {
         let mut replies = Vec::new();
         let mut greetings = Vec::new();
         let mut objection = None;
+        let mut too_old = None;
         for (at, outcome) in addresses.into_iter().zip(outcomes) {
             let outcome = match outcome {
                 Ok((theirs, statement)) => {
@@ -137,12 +139,13 @@ impl Asker<'_> {
                 Err(error) => {
                     tracing::debug!(%at, %error, "cannot ask a peer");
                     objection = objection.or_else(|| objection_of(at, &error));
+                    too_old = too_old.or(matches!(error, HelloError::TooOld).then_some(at));
                     Outcome::Silent
                 }
             };
             replies.push(Reply::new(at, outcome));
         }
-        Asked { answer: Answer::new(question, replies), greetings, objection }
+        Asked { answer: Answer::new(question, replies), greetings, objection, too_old }
     }
 
     async fn dial(
@@ -164,11 +167,8 @@ impl Asker<'_> {
             send(&mut stream, &request).await?;
             receive::<Stated>(&mut stream).await
         };
-        match timeout(self.limit, exchange).await.map_err(|_| super::timed_out())? {
-            Ok(stated) => Ok((theirs, Some(stated.into()))),
-            Err(_) if may_state_nothing(&theirs.hello) => Ok((theirs, None)),
-            Err(error) => Err(error.into()),
-        }
+        let stated = timeout(self.limit, exchange).await.map_err(|_| super::timed_out())??;
+        Ok((theirs, Some(stated.into())))
     }
 }
 
@@ -178,18 +178,12 @@ fn objection_of(at: SocketAddr, error: &HelloError) -> Option<String> {
     Some(format!("has no TLS link to the node at {at}, because {refusal}"))
 }
 
-/// Whether a node that has closed the connection is of an older release. One of this release marks
-/// its answer, so a crash before its statement cannot hide a past.
-fn may_state_nothing(theirs: &Hello) -> bool {
-    theirs.admission.proof != INQUIRY
-}
-
 /// Whether a dialer goes on with a [`Request`].
 pub(super) fn is_inquiry(theirs: &Hello) -> bool {
     theirs.node == NO_NUMBER && theirs.instance == INQUIRY
 }
 
-/// Marks the answer to an inquiry as one that a statement follows.
+/// Marks the answer to an inquiry. Release 0.7 would otherwise not insist on the statement.
 pub(super) fn mark(ours: &mut Hello) {
     ours.admission.proof = INQUIRY;
 }

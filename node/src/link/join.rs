@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use driftless_core::NodeId;
+use driftless_core::ring::Level;
 use driftless_core::start::{
     Decision, Difference, Form, Given, Question, Refusal, Search, Target, Wait,
 };
@@ -26,10 +27,11 @@ use super::greeting::{config_of, greeting_of, time_since};
 use super::guard::{Greeting, wrong_password};
 use super::inquiry::{self, Asked, Asker};
 use super::screen::is_veiled;
+use super::versions::has_risen;
 use super::{Admission, Guard, Hello, HelloError, membership};
 use crate::error::NodeError;
 use crate::net::Stream;
-use crate::settings::{EventualKeyspaces, Flags, RingSummary, Settings, Shared};
+use crate::settings::{Flags, RingSummary, Settings};
 use crate::tls::Tls;
 
 /// Pause before the peers are asked again.
@@ -82,7 +84,7 @@ impl Newcomer {
         Ok(Self {
             flags: flags.clone(),
             tls: Tls::new(&settings)?,
-            // Clusters of release 0.1 have a password too, but prove nothing.
+            // A cluster with a password may not have switched to proofs yet.
             guard: Guard::new(&settings, settings.own.cluster_secret.is_some()),
             settings,
             search: Mutex::new(search),
@@ -104,7 +106,7 @@ impl Newcomer {
         let mut warn_after = FIRST_WARNING;
         let mut greetings = Greetings::new();
         loop {
-            let Round { decision, objection } = self.ask_and_decide(&mut greetings).await;
+            let Round { decision, objection } = self.ask_and_decide(&mut greetings).await?;
             match decision {
                 Decision::Found { follows: Some(at) } | Decision::Join(at)
                     if is_veiled(greetings[&at].hello.hash_secret) =>
@@ -174,12 +176,11 @@ impl Newcomer {
         }
     }
 
-    /// Only an inquiry gets an answer. To all others, older releases included, the node is down.
+    /// Only an inquiry gets an answer. To all others, the node is down.
     async fn answer_one(&self, guard: &Guard, mut stream: Stream) -> Result<(), HelloError> {
         let node = self.settings.node;
         let answer = |theirs: &Greeting| {
-            let shared = self.settings.shared.clone();
-            let mut ours = Hello { shared, ..hello_of(&self.settings, node) };
+            let mut ours = hello_of(&self.settings, node);
             inquiry::mark(&mut ours);
             inquiry::is_inquiry(&theirs.hello).then_some(ours)
         };
@@ -188,8 +189,6 @@ impl Newcomer {
             let now = time_since(self.begun);
             if theirs.node.is_possible() {
                 lock(&self.search).called(&greeting_of(&theirs), now);
-            } else if theirs.instance == 0 {
-                lock(&self.search).asked_by_newcomer(theirs.address, now);
             }
             return Ok(());
         }
@@ -204,11 +203,12 @@ impl Newcomer {
     }
 
     /// One round of the search.
-    async fn ask_and_decide(&self, greetings: &mut Greetings) -> Round {
+    async fn ask_and_decide(&self, greetings: &mut Greetings) -> Result<Round, NodeError> {
         let questions = lock(&self.search).questions();
         let asked = join_all(questions.into_iter().map(|it| self.ask(it, greetings))).await;
         let mut answers = Vec::new();
         let mut objection = None;
+        let too_old = asked.iter().find_map(|one| one.too_old);
         greetings.clear();
         for one in asked {
             answers.push(one.answer);
@@ -218,8 +218,13 @@ impl Newcomer {
                 greetings.entry(at).or_insert(greeting);
             }
         }
+        if let Some(address) =
+            too_old.filter(|_| !greetings.values().any(|it| has_risen(&it.hello)))
+        {
+            return Err(NodeError::TooOld { address });
+        }
         let decision = lock(&self.search).decide(&answers, time_since(self.begun));
-        Round { decision, objection }
+        Ok(Round { decision, objection })
     }
 
     async fn ask(&self, question: Question, earlier: &Greetings) -> Asked {
@@ -356,10 +361,9 @@ pub(super) fn hello_of(settings: &Settings, node: NodeId) -> Hello {
         serving: false,
         origin: 0,
         hash_secret: None,
-        ring: RingSummary::default(),
+        ring: RingSummary { level: Level::LOWEST, ..RingSummary::default() },
         admission: Admission { proof: admit::proof(settings), number: 0, refused: false },
-        // A peer of release 0.1 could not read the question otherwise.
-        shared: Shared { eventual: EventualKeyspaces::default(), ..settings.shared.clone() },
+        shared: settings.shared.clone(),
     }
 }
 

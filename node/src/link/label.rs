@@ -1,13 +1,13 @@
 //! Keeps the gossip of two clusters apart, even if they have the same name, settings and secret.
 //!
-//! From [`Level::RELEASE_0_3`] on, a label precedes each datagram:
+//! Once the cluster is founded, a label precedes each datagram:
 //!
 //! ```text
 //! `DRFT` | 2 | digest of the secret of the hashes, 4 bytes | id of the ring u64, or 0 if unknown
 //! ```
 //!
 //! The fifth byte of a datagram without a label is 1. A node that sends labels drops datagrams that
-//! lack its own. Their sender may be a member that has not learnt the level yet, or a founder that
+//! lack its own. Their sender may be a member that has not learnt of the founding, or a founder that
 //! began apart. A handshake settles both cases. Before the founding, there are no labels, so
 //! an unknown sender needs a handshake too.
 
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use driftless_core::ring::{Level, Ring};
+use driftless_core::ring::Ring;
 
 use super::Links;
 use super::discovery::lock;
@@ -46,12 +46,11 @@ impl Labels {
 
     /// Notes the ring of another member.
     pub(super) fn note(&self, ring: &RingSummary) {
-        self.seen.fetch_or(ring.epoch > 0 && ring.level >= Level::RELEASE_0_3, Ordering::Relaxed);
+        self.seen.fetch_or(ring.epoch > 0, Ordering::Relaxed);
     }
 
     fn are_used(&self, ring: &Ring) -> bool {
-        let has_level = ring.epoch().0 > 0 && ring.level() >= Level::RELEASE_0_3;
-        has_level || self.seen.load(Ordering::Relaxed)
+        ring.epoch().0 > 0 || self.seen.load(Ordering::Relaxed)
     }
 
     fn put(&self, ring: &Ring, datagram: &[u8]) -> Vec<u8> {

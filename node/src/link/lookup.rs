@@ -10,6 +10,7 @@ use tokio::net::lookup_host;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use super::Discovered;
 use super::Links;
 use crate::net;
 
@@ -76,7 +77,7 @@ impl Links {
             // If a lookup fails, the name keeps its addresses.
             if let Ok(addresses) = lookup_host(name.as_str()).await {
                 let new = update(&mut known, addresses.collect());
-                let (silent, found) = self.discover(&new).await;
+                let Discovered { silent, found, .. } = self.discover(&new).await;
                 if let Some(node) = new.iter().find_map(|at| self.former.node_at(*at)) {
                     self.former.note_peer(name.clone(), node);
                 }

@@ -45,6 +45,7 @@ use discovery::lock;
 use guard::{Greeting, Trust};
 use screen::Screen;
 
+pub(crate) use discovery::Discovered;
 pub(crate) use fingerprints::Fingerprints;
 pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
@@ -52,6 +53,7 @@ pub use join::{Newcomer, Reason};
 pub(crate) use lookup::resolve_once;
 pub(crate) use membership::begin as first_membership;
 pub use order::found;
+pub(crate) use versions::LAST_RELEASE;
 pub use vetting::REMOVED;
 
 use crate::disk::Found;

@@ -52,7 +52,7 @@ pub async fn found(flags: &Flags, addresses: Vec<String>) -> Result<String, Node
         let asked = join_all(order.questions().into_iter().map(ask)).await;
         let mut answers = Vec::new();
         let mut refused = None;
-        for (target, Asked { answer, greetings, objection }) in asked {
+        for (target, Asked { answer, greetings, objection, .. }) in asked {
             answers.push(answer);
             refused = refused.or(objection);
             if !greetings.is_empty() {

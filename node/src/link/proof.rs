@@ -14,7 +14,7 @@
 //! nothing to test guesses against.
 //!
 //! Each message is a frame: magic `DRFT`, [`PROVING`] (u16), length of the body (u16), the body. An
-//! empty frame is a refusal. Nodes of release 0.1 see an unknown version, and close the connection.
+//! empty frame is a refusal.
 
 use std::io;
 

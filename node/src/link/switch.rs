@@ -1,15 +1,13 @@
-//! The switch of a running cluster to proofs, after an upgrade or after it has got a secret.
+//! The switch of a running cluster to proofs, after it has got a secret.
 //!
-//! A node asks all members to prove the secret. Once they have, it raises the level of the ring,
-//! which keeps older releases out. Then it demands proofs. Nodes that were away follow as soon as
-//! they meet one that demands them.
+//! A node asks all members to prove the secret. Once they have, it demands proofs. Nodes that were
+//! away follow as soon as they meet one that demands them.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
 use tokio::time::sleep;
 
@@ -58,18 +56,17 @@ impl Links {
             sleep(LOOK_EVERY).await;
             looks = looks.saturating_add(1);
             let ring = self.status.ring();
-            let has_level = ring.level() >= Level::SECRETS;
-            if has_level && self.switch.begun.load(Ordering::Relaxed) {
+            if self.switch.begun.load(Ordering::Relaxed) {
                 return;
             }
             match self.first_unproven(ring.nodes().collect()).await {
-                None if has_level && ring.epoch().0 > 0 => return,
-                None => self.engines[0].push(Note::Raise(Level::SECRETS)),
+                None if ring.epoch().0 > 0 => return,
+                None => (),
                 Some(_) if self.screen().is_closed() => (),
                 Some(NodeId(node)) if looks == LOOKS_UNTIL_NOTICE => tracing::warn!(
                     node,
                     "any process can still join, because a member does not prove the secret of the \
-                     cluster: upgrade it, give it the secret, or remove it"
+                     cluster: give it the secret, or remove it"
                 ),
                 Some(_) => (),
             }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use driftless_core::ring::{Level, Ring};
+use driftless_core::ring::Ring;
 
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
@@ -15,12 +15,10 @@ impl Traffic {
         self.may_compress.store(allowed, Ordering::Relaxed);
     }
 
-    /// Whether to compress: the setting asks for it, and all nodes can read it.
+    /// Whether to compress: the setting asks for it, and the cluster is founded.
     #[inline]
     pub(crate) fn compresses(&self, ring: &Ring) -> bool {
-        self.may_compress.load(Ordering::Relaxed)
-            && ring.epoch().0 > 0
-            && ring.level() >= Level::RELEASE_0_3
+        self.may_compress.load(Ordering::Relaxed) && ring.epoch().0 > 0
     }
 
     #[inline]

@@ -8,11 +8,15 @@ use driftless_core::bytes::put_u16;
 use driftless_core::ring::Level;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::admit::NO_NUMBER;
 use super::discovery::lock;
 use super::hello::HEAD_BYTES;
-use super::{Hello, HelloError, VERSION};
+use super::{Admission, Hello, HelloError, VERSION};
 use crate::net::{MAGIC, Stream};
+use crate::settings::{EventualKeyspaces, RingSummary, Shared};
 
+/// The only other release that may share a cluster with this one.
+pub(crate) const LAST_RELEASE: &str = "0.7.0";
 /// The log names at most this many pairs of a host and a version.
 const MOST_LOGGED: usize = 1_000;
 
@@ -29,22 +33,30 @@ pub(super) fn log_error(host: IpAddr, error: &HelloError) {
             let theirs = format!("protocol {VERSION}, in a cluster at level {level}");
             log(host, &theirs, "upgrade this node");
         }
+        HelloError::TooOld => {
+            log(host, &format!("a release before {LAST_RELEASE}"), "upgrade that node")
+        }
         HelloError::Io(_) | HelloError::Foreign | HelloError::Unproven => (),
     }
 }
 
-/// Marks the `Hello` of a dialer as one of a release that knows levels. Release 0.1 reads no longer
-/// body, but ignores this field of a question.
-pub(super) fn mark(ours: &mut Hello) {
-    ours.admission.refused = true;
+/// A `Hello` that names a level, and that every release down to 0.1 can otherwise read. It has no
+/// effect on its receiver, and tells no secret.
+pub(super) fn question(ours: &Hello, level: Level) -> Hello {
+    Hello {
+        node: NO_NUMBER,
+        instance: 1,
+        hash_secret: None,
+        ring: RingSummary { level, ..RingSummary::default() },
+        admission: Admission::default(),
+        shared: Shared { eventual: EventualKeyspaces::default(), ..ours.shared.clone() },
+        ..ours.clone()
+    }
 }
 
-/// Logs a dialer of release 0.1, which cannot read the answer of this node.
-pub(super) fn log_if_too_old(host: IpAddr, theirs: &Hello) {
-    if !theirs.admission.refused && !theirs.names_level() {
-        let theirs = format!("release 0.1: protocol {VERSION}, level 0");
-        log(host, &theirs, "upgrade that node, since this cluster uses later features");
-    }
+/// Whether a member shows that its cluster has left all older releases behind.
+pub(super) fn has_risen(theirs: &Hello) -> bool {
+    theirs.ring.epoch > 0 && theirs.ring.level >= Level::LOWEST
 }
 
 /// Answers a dialer of another protocol with a head, in which every release finds the version.
@@ -66,8 +78,8 @@ fn log(host: IpAddr, theirs: &str, advice: &str) {
     let mut logged = lock(&LOGGED);
     if logged.len() < MOST_LOGGED && logged.insert((host, theirs.to_owned())) {
         let release = driftless_core::VERSION;
-        let level = Level::SPOKEN.0;
-        let ours = format!("release {release}: protocol {VERSION}, levels 0 to {level}");
+        let [Level(lowest), Level(highest)] = [Level::LOWEST, Level::SPOKEN];
+        let ours = format!("release {release}: protocol {VERSION}, levels {lowest} to {highest}");
         tracing::error!(%host, theirs, ours, "a node has an incompatible version: {advice}");
     }
 }

@@ -336,7 +336,7 @@ mod tests {
 
     /// A watch of one key that has seen all changes so far.
     fn idle_watch(node: NodeId) -> Watch {
-        let status = Arc::new(NodeStatus::new(node, Ring::fixed(&placement()), 1));
+        let status = Arc::new(NodeStatus::new(node, Ring::of_equals(&placement()), 1));
         let mut watch = Watch::new(&status, &WatchedKeys::Key(b"k".to_vec()), &[]).unwrap();
         answer(&mut watch, no_changes()).unwrap();
         watch

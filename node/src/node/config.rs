@@ -38,11 +38,10 @@ pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
 /// The same for an engine that serves clients. Its start adds the budget.
 pub(super) fn serving(settings: &Settings, server: &Server, id: EngineId) -> EngineConfig {
     EngineConfig {
-        syncs_overlap: true,
         shares_from: Some(SHARES_FROM),
         clients: Some(clients(&settings.own)),
         shortest_lease: Some(Span::millis(settings.own.shortest_lease_ms)),
-        reads_files: true,
+
         ordered_keyspaces: settings.own.ordered_keyspaces,
         ..engine(settings, server, id)
     }

@@ -178,7 +178,7 @@ impl StartingEngine {
         let mut clock = Clock::new();
         let plan = RecoveryPlan {
             config: self.config,
-            placement: &self.placement,
+
             me: config::member(&settings),
             first: config::first_ring(&settings, &self.placement),
             seed: self.seed,

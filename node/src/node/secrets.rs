@@ -36,7 +36,7 @@ pub(super) fn follow_founder(error: NodeError, links: &Links, disks: &mut impl D
     let mut stored = disks.change_membership(&|membership| {
         membership.hash_secret = hash_secret;
         membership.joined |= !members.is_empty();
-        // A cluster of release 0.1 may still have nodes that prove nothing.
+        // Release 0.1 has founded that cluster, which may never have switched to proofs.
         membership.demands_proofs &= hash_secret.is_some();
     });
     if !members.is_empty() {

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::Node;
 use super::logins::Logins;
 use crate::answer::Answer;
-use crate::disk::{Disks, Identity, format_of};
+use crate::disk::{Disks, Identity};
 use crate::error::NodeError;
 use crate::local_client::{CommandError, LocalClients};
 use crate::passwords::{self, Needs, digest_of};
@@ -45,7 +45,7 @@ impl<'a> Users<'a> {
         // A password may have been revoked while this node was down.
         screen.doubt(disks.was_founded());
         let identity = directory.as_deref().and_then(|path| Identity::read(path).ok()?);
-        if identity.is_some_and(|it| it.format >= format_of(Level::RELEASE_0_8)) {
+        if identity.is_some_and(|it| it.has_level(Level::RELEASE_0_8)) {
             screen.recall_upgrade();
         }
         let is_new = |password: &&str| {

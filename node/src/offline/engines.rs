@@ -15,7 +15,7 @@ use driftless_core::{EngineId, FileId, NodeId, PartitionId};
 
 use super::{PIECE_BYTES, Tell};
 use crate::disk::{
-    Directory, Disk as _, Identity, draft_of, engine_folder, file_name, finish_drafts, format_of,
+    Directory, Disk as _, Identity, draft_of, engine_folder, file_name, finish_drafts,
     lock_directory, sync, with_advice,
 };
 use crate::engine::explain;
@@ -45,10 +45,9 @@ pub fn set_engines(
         return Ok(());
     }
     // An earlier release would take a directory amid the change for a whole one.
-    if identity.format < format_of(Level::RELEASE_0_3) {
+    if !identity.has_level(Level::RELEASE_0_3) {
         let problem = format!(
-            "{} has {before}: start with {before}, and run `driftless ring upgrade` before you \
-             change it",
+            "{} has {before}: start once with {before} before you change it",
             path.display()
         );
         return Err(NodeError::setting("engines", problem));

@@ -175,10 +175,7 @@ impl Saver {
     /// A new node serves a moment before it knows the id of its ring. A backup without that id in
     /// its name would never be listed or removed.
     async fn await_ring_id(&self) {
-        let lacks_id = || {
-            let ring = self.status.ring();
-            ring.id() == 0 && !ring.is_fixed()
-        };
+        let lacks_id = || self.status.ring().id() == 0;
         let known = async {
             while lacks_id() {
                 sleep(LOOK_FOR_ID_EVERY).await;

@@ -24,14 +24,6 @@ pub struct Membership {
     pub demands_proofs: bool,
 }
 
-impl Membership {
-    /// The level that a release must speak to honour these facts.
-    pub fn level(&self) -> Level {
-        let has_secrets = self.hash_secret.is_some() || self.demands_proofs;
-        if has_secrets { Level::SECRETS } else { Level::FIRST }
-    }
-}
-
 /// The facts of a ring that a node needs before it joins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingSummary {

@@ -313,8 +313,7 @@ impl TryFrom<String> for Keyspaces {
 pub struct EventualKeyspaces(pub KeyspaceSet);
 
 impl EventualKeyspaces {
-    /// Whether there are none. Then files and handshakes leave the setting out, so that nodes of
-    /// release 0.1 can read them.
+    /// Whether there are none. Then files and handshakes leave the setting out.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -287,7 +287,7 @@ impl Checkers {
                 if let Some(all) = self.cluster.partition(partition)
                     && engine.finished().contains(&partition)
                 {
-                    let details = wire::Details::of(view, engine.ring().level());
+                    let details = wire::Details::of(view);
                     self.wire.check(node, all, new, details, &mut self.found);
                 }
                 self.look(node, id, new, false);

@@ -4,7 +4,7 @@ use driftless_core::PartitionId;
 use driftless_core::command::Scope;
 use driftless_core::command::spec::flag;
 use driftless_core::config::Limits;
-use driftless_core::ring::{Ack, Level};
+use driftless_core::ring::Ack;
 
 use crate::check::error_fits::{self, Seen};
 use crate::check::{Moment, OperationId, within_budget};
@@ -110,12 +110,9 @@ impl Clients<'_> {
             }
             Seen::LaterWrite => later.any(|it| self.may_be_committed(it)),
             Seen::LaterCommandLost => {
-                let engine = machines.nodes[state.node].threads[state.thread].engine.as_ref();
-                let is_older = engine.is_some_and(|it| it.ring().level() < Level::RELEASE_0_4);
                 let is_large = options.workload.large_bytes > 0 || has_limit;
                 let second = switched.max(corrupt).max(incidents.log_lost(state.node));
-                later.next().is_some()
-                    && (is_older || is_large || second >= sent || self.has_waited(pending))
+                later.next().is_some() && (is_large || second >= sent || self.has_waited(pending))
             }
             Seen::Switch => switched >= sent,
             Seen::Seal => incidents.sealed() >= sent,
@@ -184,9 +181,7 @@ impl Clients<'_> {
                 && self.longest_since(it.started) >= patience
         });
         let is_out = |id| self.has_had_outage(node, id, pending.since.saturating_sub(patience));
-        is_loading
-            && (is_out(machines.partitioning().first())
-                || is_out(PartitionId::RING))
+        is_loading && (is_out(machines.partitioning().first()) || is_out(PartitionId::RING))
     }
 
     /// Whether the node of a client has given up waiting for a cutover, or has missed one that

@@ -1,7 +1,7 @@
 //! Compares the sizes of nodes with replies and limits, for
 //! [`FullRefuses`](crate::check::full_refuses) and [`HardLimit`](hard_limit).
 
-use driftless_core::ring::{Ack, Level, Ring};
+use driftless_core::ring::{Ack, Ring};
 use driftless_core::store::IndexState;
 use driftless_core::{Key, NodeId};
 
@@ -60,8 +60,7 @@ impl Clients<'_> {
         };
         let voters = ring.row(id).voters();
         let with_disk = voters.iter().filter(|voter| !is_out(voter.0 as usize - 1));
-        ring.level() >= Level::RELEASE_0_6
-            && !ring.is_eventual(id)
+        !ring.is_eventual(id)
             && self.ack_of(client) != Ack::All
             && sizes.has_had_disk_limit(full, since)
             && 2 * with_disk.count() > voters.len()
@@ -93,8 +92,7 @@ impl Clients<'_> {
         let sizes = &self.connections.harm.sizes;
         let bytes = sizes.least_bytes(node);
         let limits = &self.options.limits;
-        let has_quotas = within_budget::has_process(limits)
-            && machines.rings.newest().level() >= Level::RELEASE_0_4;
+        let has_quotas = within_budget::has_process(limits);
         if !has_quotas || bytes <= hard_limit::most_bytes(maxmemory, 0) {
             return;
         }
@@ -122,7 +120,6 @@ impl Clients<'_> {
         let connected = since.saturating_sub(REPORT_AGE);
         let has_run = |it| self.connections.harm.sizes.runs_since(it, connected);
         self.options.nodes <= self.options.limits.mesh_nodes
-            && !self.machines.releases.were_mixed()
             && self.machines.network.is_prompt(node, other, connected)
             && has_run(node)
             && has_run(other)

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use driftless_core::command::spec::flag;
 use driftless_core::config::Fsync;
-use driftless_core::ring::Level;
 use driftless_core::room::Capacity;
 use driftless_core::{Engine, Event, PartitionId, Role};
 
@@ -200,7 +199,6 @@ impl Clients<'_> {
             is_crowded: crowds.has_had(Crowd::ClosesOwn, node, since),
             is_leader_crowded: (0..machines.nodes.len()).any(asks_to_close),
             is_blocked: own.any(|spec| spec.has(flag::BLOCKING)),
-            announces_flushes: machines.rings.newest().level() >= Level::RELEASE_0_3,
         };
         if let Some(kind) = self.connections.harm.closes.closed(machines.now, client, around) {
             let what = format!("node {} closes {kind}, number {client}, without a cause", node + 1);

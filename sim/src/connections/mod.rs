@@ -35,7 +35,6 @@ use crate::check::heard::Heard;
 use crate::check::incidents::Incidents;
 pub(crate) use crate::check::resp as reply;
 use crate::check::retry_is_safe::RetryIsSafe;
-use crate::check::short_cursors::ShortCursors;
 use crate::check::strictly_serializable::StrictlySerializable;
 use crate::check::victims::Victims;
 use crate::check::{Checkers, Moment, OperationId, Violation};
@@ -73,7 +72,6 @@ pub(crate) struct Connections {
     incidents: Incidents,
     readiness: readiness::Readiness,
     loads: crate::check::load_holds_writes::Loads,
-    cursors: ShortCursors,
     followed: Followed,
     ambush: Ambush,
     features: Features,
@@ -307,7 +305,6 @@ impl Connections {
             incidents: Incidents::default(),
             readiness: readiness::Readiness::default(),
             loads: <_>::default(),
-            cursors: ShortCursors::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),

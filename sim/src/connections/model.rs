@@ -1,8 +1,7 @@
 //! Shows answers and logs to the model of all commands.
 
+use driftless_core::NodeId;
 use driftless_core::command::spec::flag;
-use driftless_core::ring::Level;
-use driftless_core::{Epoch, NodeId};
 
 use crate::check::as_modelled::searches::Exchange;
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
@@ -30,22 +29,13 @@ impl Clients<'_> {
         client
     }
 
-    /// Whether the cluster has to accept transactions across partitions.
-    pub(crate) fn must_cross(&self) -> bool {
-        !self.machines.rings.newest().is_fixed() && !self.machines.releases.were_mixed()
-    }
-
     /// An answer for any client leaves a node.
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
-        self.connections.model.must_cross = self.must_cross();
-        // Commands that depend on the level wait for the founding.
-        let founded = self.machines.rings.since(Epoch(1)).next();
-        self.connections.model.level = Some(founded.map_or(Level::SPOKEN, |ring| ring.level()));
         let (node, thread) = self.connections.place_of(client);
         if let Some(spec) = pending.sent.spec {
             self.connections.harm.closes.answered(self.machines.now, (node, client), spec, answer);
             if spec.name.ends_with("scan") || spec.name.starts_with("eval") || spec.name == "exec" {
-                self.check_cursors(pending.sent.at, answer, spec.name == "exec");
+                self.check_cursors(answer, spec.name == "exec");
             }
         }
         let stale = self.staleness(client).unwrap_or_default();
@@ -98,9 +88,9 @@ impl Clients<'_> {
         self.report_finding(verdict);
     }
 
-    /// Checks the cursors in the reply to a command that was `sent` then.
-    pub(crate) fn check_cursors(&mut self, sent: Moment, reply: &[u8], is_exec: bool) {
-        if let Some(what) = self.connections.cursors.judge(sent, reply, is_exec) {
+    /// Checks the cursors in the reply .
+    pub(crate) fn check_cursors(&mut self, reply: &[u8], is_exec: bool) {
+        if let Some(what) = short_cursors::judge(reply, is_exec) {
             self.report_violation(short_cursors::NAME, what);
         }
     }
@@ -135,7 +125,6 @@ impl Clients<'_> {
             let patience = self.options.timing.patience;
             self.connections.incidents.after_turn(at, (node, thread), engine, patience);
             self.connections.readiness.after_turn((node, thread), engine, self.machines);
-            self.connections.cursors.after_turn(at, (node, thread), engine.ring().level());
         }
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;
         if busy_until > self.machines.now + 5 * MS

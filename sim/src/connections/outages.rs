@@ -86,8 +86,8 @@ impl Clients<'_> {
                 && self.are_near(other, node, since)
         };
         let mut members = machines.rings.all().flat_map(|ring| ring.nodes());
-        let upgraded = self.connections.readiness.upgraded(node, machines);
-        upgraded.is_none_or(|at| at >= since)
+        let started = self.connections.readiness.started(node, machines);
+        started.is_none_or(|at| at >= since)
             || !is_steady(node)
             || !members.all(|it| is_steady(it.0 as usize - 1))
     }

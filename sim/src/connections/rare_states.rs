@@ -82,8 +82,6 @@ impl Clients<'_> {
                 Rare::BackupInMove.count_if(ring.rows().any(|(_, row)| row.is_moving()));
             }
             "json.set" => {
-                let founded = self.connections.model.level;
-                Rare::DocumentAfterUpgrade.count_if(founded < Some(Level::RELEASE_0_7));
                 Rare::DocumentInResharding.count_if(ring.reshard().is_some());
             }
             _ => {}

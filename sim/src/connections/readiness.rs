@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use driftless_core::ids::Life;
-use driftless_core::ring::Level;
 use driftless_core::{Engine, PartitionId};
 
 use crate::machines::Machines;
@@ -25,8 +24,6 @@ pub(super) struct EngineTimes {
     pub(super) started: Time,
     /// When it first had a founded ring, and users that a leader had confirmed.
     pub(super) loaded: Option<Time>,
-    /// When its ring first had the level of release 0.7.
-    upgraded: Option<Time>,
     /// When it last began a life.
     pub(super) born: Time,
     /// When it last began a life or had its clock set. Either voids commands on their way.
@@ -58,9 +55,6 @@ impl Readiness {
         if own.loaded.is_none() && engine.users_known().is_some() && engine.serves_eventual() {
             own.loaded = Some(now);
         }
-        if engine.ring().level() >= Level::RELEASE_0_7 {
-            own.upgraded.get_or_insert(now);
-        }
         let life = Some(engine.life());
         let stepped_ms = machine.clock.stepped_ms();
         if own.life != life {
@@ -91,11 +85,10 @@ impl Readiness {
         }
     }
 
-    /// Since when all engines of a node have the level of release 0.7.
-    pub(super) fn upgraded(&self, node: usize, machines: &Machines) -> Option<Time> {
-        (0..machines.nodes[node].threads.len()).try_fold(0, |last, thread| {
-            Some(self.of((node, thread), machines)?.upgraded?.max(last))
-        })
+    /// Since when all engines of a node run.
+    pub(super) fn started(&self, node: usize, machines: &Machines) -> Option<Time> {
+        (0..machines.nodes[node].threads.len())
+            .try_fold(0, |last, thread| Some(self.of((node, thread), machines)?.started.max(last)))
     }
 
     /// An engine, if it has taken a turn since its process started.

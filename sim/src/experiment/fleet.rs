@@ -125,8 +125,7 @@ impl Fleet {
             let seed = Seed::from_number(id.0.into());
             let mut config = EngineConfig::new(CLUSTER, id);
             configure(&mut config);
-            let recovery = Recovery::new(config, &placement, seed, &[]);
-            let recovery = recovery.with_ring(ring.clone(), member(id));
+            let recovery = Recovery::new(config, (ring.clone(), member(id)), seed, &[]);
             fleet.nodes.push(Node {
                 id,
                 up: true,

@@ -62,8 +62,6 @@ pub struct Generator {
     /// Whether keys often have different hash tags, also in transactions.
     pub(crate) crosses: bool,
     heard: Heard,
-    /// Whether its commands on keys keep to release 0.2. The model knows only the latest rules.
-    pub(crate) avoids_revised: bool,
     /// By name in the grammar: the words that stand for it in turn.
     fixed: BTreeMap<&'static str, Vec<Bytes>>,
     /// The count of every repetition, if it is not drawn.
@@ -96,7 +94,7 @@ impl Generator {
             bodies,
             feeding: None,
             heard: Heard::default(),
-            avoids_revised: false,
+
             crosses: false,
             fixed: BTreeMap::new(),
             repeats: None,
@@ -237,11 +235,7 @@ impl Words<'_> {
         if self.chance.chance(1, 12) {
             self.spoil(&mut command, 1 + usize::from(row.spec.name.contains('|')));
         }
-        if self.generator.avoids_revised && is_revised(row.spec, &command) {
-            self.on_keys()
-        } else {
-            command
-        }
+        command
     }
 
     /// Makes a mistake in the arguments from `first` on.
@@ -315,20 +309,6 @@ impl Words<'_> {
 pub fn spec_of(command: &[impl AsRef<[u8]>]) -> Option<&'static Spec> {
     let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
     command::resolve(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).ok()
-}
-
-/// Whether release 0.2 may treat a command otherwise.
-fn is_revised(spec: &Spec, command: &Command) -> bool {
-    let has = |option: &str| command.iter().any(|word| word == option.as_bytes());
-    let is_condition = |word: &Bytes| matches!(&word[..], b"NX" | b"XX" | b"GT" | b"LT");
-    ["delifeq", "keyrange", "xackdel", "xdelex", "xnack"].contains(&spec.name)
-        // Scripts get other replies from these below the level of release 0.5.
-        || ["memory|usage", "xinfo|groups", "xinfo|stream"].contains(&spec.name)
-        || ["KEEPREF", "DELREF", "ACKED", "BYPOLYGON", "CLAIM"].into_iter().any(has)
-        || [["=", "LIMIT"], ["AGGREGATE", "COUNT"], ["nosort", "DESC"], ["RETRYCOUNT", WRONG[5]]]
-            .into_iter()
-            .any(|pair| pair.into_iter().all(has))
-        || spec.docs.group == "hash" && command.iter().skip(4).any(is_condition)
 }
 
 fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {

@@ -143,8 +143,7 @@ impl Machines {
             })
         };
         let node = self.core().find(differs)? + 1;
-        (!self.releases.were_mixed())
-            .then(|| format!("node {node} keeps the users of lost entries"))
+        Some(format!("node {node} keeps the users of lost entries"))
     }
 
     pub(crate) fn changes_apart(

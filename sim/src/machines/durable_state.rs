@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use driftless_core::config::EngineConfig;
+use driftless_core::ring::Member;
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, FileId, NodeId, Outline, PartitionId, Recovery, Scans, Term};
 
+use crate::check::rings::Rings;
 use crate::check::{DiskProbe, Moment};
 use crate::disk::Disk;
 use crate::machines::{Context, Machines};
@@ -74,8 +77,7 @@ impl Context<'_> {
         if hard_states_only {
             listing.retain(|(file, _)| matches!(file, FileId::Segment(_)));
         }
-        let recovery =
-            Recovery::new(config, &self.machines.placement, Seed::from_number(1), &listing);
+        let recovery = reader(&self.machines.rings, config, &listing);
         let mut recovery = if hard_states_only {
             recovery.hard_states_only(known)
         } else {
@@ -99,8 +101,7 @@ impl Machines {
     ) -> Option<BTreeMap<PartitionId, Outline>> {
         let mut config = self.engine_config(node.0 as usize - 1, thread.0 as usize, options);
         config.synced_end = disk.synced_end;
-        let seed = Seed::from_number(1);
-        let recovery = Recovery::new(config, &self.placement, seed, &disk.listing());
+        let recovery = reader(&self.rings, config, &disk.listing());
         let mut recovery = recovery.outlines_only(Scans::default());
         while let Some(file) = recovery.wants() {
             recovery.feed(disk.read(file)).ok()?;
@@ -127,4 +128,10 @@ impl Machines {
     fn scans(&mut self, node: NodeId, thread: EngineId) -> &mut Scans {
         &mut self.nodes[node.0 as usize - 1].threads[thread.0 as usize].scans
     }
+}
+
+/// A recovery that only looks at files, and makes no engine.
+fn reader(rings: &Rings, config: EngineConfig, listing: &[(FileId, u64)]) -> Recovery {
+    let first = (rings.first().clone(), Member::new(config.node));
+    Recovery::new(config, first, Seed::from_number(1), listing)
 }

@@ -1,7 +1,6 @@
 //! The settings of a process, its pauses and its graceful shutdown.
 
 use driftless_core::config::{ClientSettings, EngineConfig, Fsync, Server};
-use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
 
@@ -83,8 +82,8 @@ impl Machines {
         if !options.may_lose_writes() {
             return varied;
         }
-        // One node syncs, so most can still lose a write. It follows them only from this level on.
-        let syncs = node == 0 && self.rings.newest().level() >= Level::RELEASE_0_3;
+        // One node syncs, so most can still lose a write.
+        let syncs = node == 0;
         let fsync = if syncs { Fsync::Always } else { options.fsync };
         EngineConfig { fsync, ..varied }
     }

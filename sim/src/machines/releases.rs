@@ -34,11 +34,6 @@ impl Releases {
         Self { older, first_level, is_upgrade_ordered: false }
     }
 
-    /// Whether the run has had nodes from before release 0.3.0.
-    pub(crate) fn were_mixed(&self) -> bool {
-        false
-    }
-
     /// A client sends a command.
     pub(crate) fn note_command(&mut self, words: &[&[u8]]) {
         self.is_upgrade_ordered |= matches!(words, [ring, upgrade]

@@ -2,7 +2,6 @@
 //! and files of backups. Scenarios make these reports up, and so does one workload.
 
 use driftless_core::command::connection::{Buffered, Measured, Saves};
-use driftless_core::ring::Level;
 use driftless_core::{ClientId, NodeId, Standing, Turn, budget};
 
 use crate::calls::call;
@@ -30,7 +29,6 @@ pub(crate) enum Report {
     Memory(budget::Report),
     SentinelPorts(Vec<(NodeId, u16)>),
     Zone(String),
-    Raise(Level),
 }
 
 /// A report, and the client that it may concern.
@@ -60,7 +58,6 @@ impl Reported {
             Report::Memory(report) => call!(Turn::memory_report(turn, report)),
             Report::SentinelPorts(ports) => call!(Turn::sentinel_ports(turn, ports)),
             Report::Zone(zone) => call!(Turn::zone(turn, zone)),
-            Report::Raise(level) => call!(Turn::raise(turn, *level)),
         }
     }
 }

@@ -154,7 +154,7 @@ impl Nemesis {
                 files.is_out = true;
                 host.stop(until);
             }
-            (Mishap::LostIdentity, Some(files)) if world.plan.older != Some(at) => {
+            (Mishap::LostIdentity, Some(files)) => {
                 let since = files.past_since;
                 wipe(host, until);
                 host.orphaned_since = since;

@@ -32,8 +32,6 @@ pub(super) struct Plan {
     pub(super) is_varied: bool,
     /// Whether the peers are names instead of addresses.
     pub(super) has_names: bool,
-    /// The host that searches as a release before 0.6 does: it opens no port, and founds by itself.
-    pub(super) older: Option<usize>,
 }
 
 impl Plan {
@@ -49,9 +47,7 @@ impl Plan {
         let called = has_stranger.then(|| chance.up_to(nodes as u64 - 1) as usize);
         let is_varied = variety.chance(1, 2);
         let has_names = is_varied && variety.chance(1, 2);
-        let has_older = is_varied && founding == Founding::Unanimous && peers == Peers::All;
-        let older = has_older.then(|| variety.up_to(nodes as u64 - 1) as usize);
-        Self { nodes, founders, founding, peers, called, is_varied, has_names, older }
+        Self { nodes, founders, founding, peers, called, is_varied, has_names }
     }
 
     /// A host as its peers list it.
@@ -97,7 +93,7 @@ impl Plan {
         if host < self.nodes {
             config.peers = self.listed().map(|it| self.peer(it)).collect();
             config.names_peers = true;
-            config.founding = if self.older == Some(host) { Founding::Auto } else { self.founding };
+            config.founding = self.founding;
         }
         config
     }

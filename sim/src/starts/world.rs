@@ -469,15 +469,6 @@ impl World {
             ours.heard_at = addresses.get(&theirs.node).copied();
             return Some(ours);
         }
-        if self.plan.older == Some(sender) && self.hosts[sender].searching().is_some() {
-            let address = self.hosts[sender].config.address;
-            if let Some(searching) = self.hosts[receiver].searching() {
-                if call!(Search::listens(&searching.search)) {
-                    call!(Search::asked_by_newcomer(&mut searching.search, address, now));
-                }
-                return None;
-            }
-        }
         if flight.question.form == Form::Permit {
             let is_sender = |it: &&Operator| flight.asker == Asker::Operator(it.begun);
             let operator = self.operator.as_ref().filter(is_sender)?;

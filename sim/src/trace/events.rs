@@ -66,7 +66,6 @@ fn partition_of(event: &Event) -> Option<PartitionId> {
         | Event::LossAccepted { partition, .. }
         | Event::LeadsUnclean { partition, .. }
         | Event::Contradicted { partition, .. }
-        | Event::OtherVoters { partition }
         | Event::Corrupt { partition }
         | Event::CorruptionKept { partition }
         | Event::Filled { partition }
@@ -158,7 +157,6 @@ fn describe(event: &Event) -> String {
         Event::Contradicted { partition, node, index } => {
             format!("p{}: n{} has committed other entries from {} on", partition.0, node.0, index.0)
         }
-        Event::OtherVoters { partition: p } => format!("p{} has unexpected voters", p.0),
         Event::Corrupt { partition } => format!("p{} finds wrong keys", partition.0),
         Event::CorruptionKept { partition } => format!("p{} keeps wrong keys", partition.0),
         Event::ClockAhead { ahead: true, .. } => "uses the clocks of other nodes".into(),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use driftless_core::ring::{Level, Ring};
+use driftless_core::ring::Ring;
 use driftless_core::rng::Chance;
 
 use crate::check::Moment;
@@ -94,7 +94,7 @@ impl Workload for Crossing {
     }
 
     fn replied(&mut self, client: usize, tag: Awaited, reply: &[u8], clients: &mut Clients<'_>) {
-        if reply.starts_with(b"-CROSSSLOT") && clients.must_cross() {
+        if reply.starts_with(b"-CROSSSLOT") {
             clients.report_violation(NAME, "keys of several partitions are refused".into());
         }
         let session = self.session(client);
@@ -171,8 +171,7 @@ impl Crossing {
             send_text(client, &steps[0].text(family), tag, clients);
         } else if form == Form::Script {
             let mut keys: BTreeSet<_> = steps.iter().flat_map(|step| step.keys()).collect();
-            let may_roam = ring_of(client, clients)
-                .is_some_and(|ring| ring.level() >= Level::RELEASE_0_4 && !ring.is_fixed());
+            let may_roam = ring_of(client, clients).is_some();
             if may_roam && self.value % 2 == 0 {
                 keys = [steps[0].keys()[0]].into();
                 clients.connections.serializable.declares_only(id, steps[0].keys()[0]);
@@ -207,16 +206,11 @@ impl Crossing {
         }
         let is_wanted = clients.options.workload.atomic_multi_key;
         let ring = ring_of(client, clients);
-        // A fixed ring lacks the setting, so there clients rely on an atomicity that nothing gives.
-        let is_atomic =
-            ring.is_some_and(|it| it.has_atomic_multi_key() || is_wanted && it.is_fixed());
+        let is_atomic = ring.is_some_and(|it| it.has_atomic_multi_key());
         let lacks_setting = is_wanted && !is_atomic && ring.is_some_and(|it| it.epoch().0 > 0);
         if lacks_setting && clients.machines.chances.workload.chance(1, 4) {
             return send_text(client, "RING SET atomic-multi-key yes", Awaited::Queued, clients);
         }
-        // Older releases miss a watched key that is created and removed again.
-        let watches = !clients.machines.releases.were_mixed()
-            || clients.machines.rings.newest().level() >= Level::RELEASE_0_3;
         let count = [1, 1, 1, 2, 3][clients.machines.chances.workload.index(5)];
         let only_scripts = count == 3 && self.value % 4 == 0;
         for _ in 0..count {
@@ -236,7 +230,7 @@ impl Crossing {
                     let both = [Step::Mget(one, other), Step::Mset(one, other, self.value)];
                     (Form::Plain, vec![both[chance.index(2)]])
                 }
-                0 | 1 if watches => return self.watch((client, family), keys, clients),
+                0 | 1 => return self.watch((client, family), keys, clients),
                 0..=4 => (Form::Multi, self.draw_steps(chance)),
                 5..=7 => (Form::Script, self.draw_steps(chance)),
                 8 => (Form::Multi, keys.map(Step::Read).to_vec()),

@@ -1,7 +1,6 @@
 //! A client that sets [timers](crate::check::timers), waits for their replicas and reads their
 //! TTLs. It does so by plain commands, transactions and scripts, within and across partitions.
 
-use driftless_core::ring::Level;
 use driftless_core::{Key, Keyspace, PartitionId};
 
 use crate::check::timers::{Expiry, MISSING, Timer};
@@ -27,9 +26,6 @@ pub(crate) struct Timers {
     keys: Vec<TimerKey>,
     /// Their timer, once that write is acknowledged.
     timer: Option<Timer>,
-    /// Whether a script or a transaction across partitions may have set it, below the level at
-    /// which logs note the median clock.
-    uses_leaders_clock: bool,
     /// Whether a script within one partition has set it while other keys there were locked.
     has_passed_locks: bool,
 }
@@ -142,9 +138,7 @@ impl Timers {
             TimerKey { name, token, home, slipped_ms }
         };
         let keys = (first..clients.connections.tokens).map(key).collect();
-        let uses_logged_offset = are_apart || matches!(form, Form::Script { .. });
-        let uses_leaders_clock = uses_logged_offset && may_lack_level(clients);
-        *self = Self { keys, uses_leaders_clock, ..Self::default() };
+        *self = Self { keys, ..Self::default() };
         let set = |key: &TimerKey| {
             format!("SET {} {} {option}", key.name, token(key.token).escape_ascii())
         };
@@ -231,24 +225,16 @@ impl Timers {
         let is_dated = matches!(timer.expiry, Expiry::AtUnixTime(_));
         // Both the time of a log and its offset may be as wrong as any clock has been.
         let offset_error = 2 * (clients.checkers.wall_clocks().spread() + logs.slipped());
-        let may_be_stale = self.uses_leaders_clock || self.has_passed_locks;
         Excuse::Evicted.count_if(ttl == MISSING && losses.is_evicted_since(&key.name, sent))
             || losses.excuses(&key.name, (sent, Moment(clients.machines.now)))
             || Excuse::LastWriteUnknown
                 .count_if(ttl == MISSING && clients.is_dropped(key.name.as_bytes()))
             || Excuse::LogTimeSlipped.count_if(size <= logs.of(key.home).slipped - key.slipped_ms)
             || Excuse::PartitionReplaced.count_if(!clients.machines.partitioning().has(key.home))
-            || Excuse::LoggedOffset.count_if(is_dated && may_be_stale && size <= offset_error)
+            || Excuse::LoggedOffset
+                .count_if(is_dated && self.has_passed_locks && size <= offset_error)
             || is_dated && error > 0 && clients.excuses_slow_clock(sent, size)
     }
-}
-
-/// Whether an engine is below the level of 0.5, or may start there.
-fn may_lack_level(clients: &Clients<'_>) -> bool {
-    clients.machines.nodes.iter().flat_map(|node| &node.threads).any(|thread| {
-        let level = thread.engine.as_ref().map(|engine| engine.ring().level());
-        level.is_some_and(|level| level < Level::RELEASE_0_5)
-    })
 }
 
 fn may_cross(clients: &Clients<'_>) -> bool {

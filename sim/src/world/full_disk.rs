@@ -2,7 +2,6 @@
 
 use driftless_core::engine::{Judge, Shortfall};
 use driftless_core::ids::Key;
-use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{Keyspace, PartitionId};
 
@@ -50,8 +49,7 @@ pub(super) fn check_full_disk(world: &mut World) {
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::FULL_DISK);
     let ring = world.machines.rings.newest();
     let voters = ring.row(ring.partitioning().first()).voters();
-    let is_possible = ring.level() >= Level::RELEASE_0_6
-        && voters.len() > 2
+    let is_possible = voters.len() > 2
         && !ring.eventual_keyspaces().has(Keyspace(0))
         && world.machines.is_whole()
         && !world.options.has_slow_links()

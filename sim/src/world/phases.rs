@@ -178,8 +178,7 @@ impl World {
                 && self.machines.has_core_candidate(partition, &self.checkers)
                 && self.corruption.has_right_copy(partition, &self.machines)
         };
-        let can = self.machines.all_partitions().all(works)
-            && self.machines.has_eventual_copies();
+        let can = self.machines.all_partitions().all(works) && self.machines.has_eventual_copies();
         self.machines.nodes[node].abandoned = was_abandoned;
         can
     }

@@ -77,7 +77,6 @@ impl World {
             ^ (thread as u64) << 40
             ^ u64::from(machine.boot) << 8;
         let now: Now = machine.turn_time(self.machines.now);
-        let placement = &self.machines.placement;
         let state = &mut machine.threads[thread];
         state.disk.open();
         let listing = state.disk.written_listing();
@@ -86,7 +85,7 @@ impl World {
         let first = self.machines.rings.first().clone();
         let first = if machine.joined { first.for_newcomer() } else { first };
         let me = self.options.elastic.member(config.node);
-        let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
+        let mut recovery = Recovery::new(config, (first, me), seed, &listing);
         let mut refused = None;
         let mut pieces = Chance::new(seed, PIECES);
         while let Some(file) = recovery.wants() {

@@ -87,9 +87,7 @@ fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
 /// Kills one node for half of the grace period, or more than a third of the nodes for much
 /// longer. Returns whether it did.
 fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
-    if world.machines.rings.newest().is_fixed()
-        || world.machines.rings.newest().settings().grace_s > SHORT_GRACE
-    {
+    if world.machines.rings.newest().settings().grace_s > SHORT_GRACE {
         return false;
     }
     // The silence of an earlier fault must be over for all nodes.

@@ -8,7 +8,6 @@
 
 use driftless_core::config::Fsync;
 use driftless_core::ids::Key;
-use driftless_core::ring::Level;
 use driftless_core::rng::Chance;
 use driftless_core::{Keyspace, NodeId, PartitionId};
 
@@ -30,8 +29,7 @@ const TIMEOUTS: u64 = 10;
 /// Plays this trouble in some runs. Returns whether it did.
 pub(super) fn draw_slow_disks(world: &mut World, chance: &mut Chance) -> bool {
     let ring = world.machines.rings.newest();
-    let is_possible = ring.level() >= Level::RELEASE_0_5
-        && ring.row(ring.partitioning().first()).voters().len() > 2
+    let is_possible = ring.row(ring.partitioning().first()).voters().len() > 2
         && !ring.eventual_keyspaces().has(Keyspace(0))
         && world.options.fsync == Fsync::Always;
     let plays = is_possible && chance.chance(1, 3);

@@ -7,7 +7,6 @@ use std::mem;
 use driftless_core::engine::{frames, kind_of_frame, longest_frame};
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::ring::Level;
 use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, Instant, NodeId, Outputs, Turn};
 
 use crate::calls::call;
@@ -50,9 +49,6 @@ pub(super) struct Turns {
     args: ArgsBuffer,
     /// By partition: the last commit index in the trace.
     pub(super) last_commits: Vec<u64>,
-    /// The most bytes of answers that a snapshot has carried in one message, below the level of
-    /// release 0.5.
-    answers_in_snapshots: usize,
     /// The copies that leaders have begun.
     pub(super) copies: u64,
 }
@@ -184,22 +180,8 @@ impl World {
         let mut bytes = out.disk.written();
         bytes +=
             out.replies.filled().map(|(client, _)| out.replies.whole(client).len()).sum::<usize>();
-        let threads = &self.machines.nodes[node].threads;
-        let is_old = |engine: &Engine| engine.ring().level() < Level::RELEASE_0_5;
-        let is_excused = threads.iter().filter_map(|it| it.engine.as_ref()).any(is_old);
-        for event in out.events.iter().filter(|_| is_excused) {
-            // A copy may come from a snapshot on disk.
-            if let Event::SnapshotSending { partition, .. }
-            | Event::SnapshotMade { partition, .. } = *event
-            {
-                let answers =
-                    self.machines.view(node, partition).map_or(0, |view| view.answer_bytes());
-                self.turns.answers_in_snapshots = self.turns.answers_in_snapshots.max(answers);
-            }
-        }
         let limits = &self.options.limits;
         let most = limits.chunk_bytes + limits.append_bytes + limits.entry_bytes + MOST_BESIDE;
-        let most = most + self.turns.answers_in_snapshots;
         for (_, frames) in out.sends.filled() {
             bytes += frames.len();
             if self.options.workload.large_bytes > 0 && longest_frame(frames) > most {

@@ -1,12 +1,12 @@
 //! Entries of a partition's log: a single engine finds one on its disk, commits it and applies it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::outputs::DiskBatch;
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::{ArgsBuffer, Parsed, parse};
+use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, Engine, FileId, Index, Instant, NodeId, Now, Outputs,
@@ -101,7 +101,7 @@ struct World {
 impl World {
     fn recover(files: &BTreeMap<FileId, Vec<u8>>) -> Self {
         let site = Site { node: NodeId(1), weight: 100, zone: 0 };
-        let placement = Arc::new(Placement::first(&[site], 1, 1));
+        let first = (Ring::of_equals(&Placement::first(&[site], 1, 1)), Member::new(NodeId(1)));
         let mut config = EngineConfig::new(ClusterId(7), NodeId(1));
         // No other replica can replace unreadable entries.
         config.accept_loss = true;
@@ -109,7 +109,7 @@ impl World {
         let mut out = Outputs::default();
         let listing: Vec<(FileId, u64)> =
             files.iter().map(|(&file, content)| (file, content.len() as u64)).collect();
-        let mut recovery = Recovery::new(config, &placement, Seed::from_number(1), &listing);
+        let mut recovery = Recovery::new(config, first, Seed::from_number(1), &listing);
         while let Some(file) = recovery.wants() {
             recovery.feed(files.get(&file).map(Vec::as_slice)).expect("the log is good");
         }

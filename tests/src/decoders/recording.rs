@@ -31,9 +31,9 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
     let client = ClientId(0);
     let now = Now::default();
     let placement = Placement::first(&[Site { node, weight: 100, zone: 0 }], 4, 1);
-    let ring = (&Ring::fixed(&placement), &Member::new(node));
+    let ring = (&Ring::of_equals(&placement), &Member::new(node));
     let config = EngineConfig::new(ClusterId(7), node);
-    let start = EngineStart::new(now, &config, &placement, ring, Seed::from_number(1), &[]);
+    let start = EngineStart::new(now, &config, ring, Seed::from_number(1), &[]);
     let entries = [
         Entry::Engine(Box::new(start)),
         Entry::Piece { bytes: b"log", unreadable: Some(2), is_last: true },

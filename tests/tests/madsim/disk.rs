@@ -62,7 +62,7 @@ impl Disks for NodeDisks {
     fn peek(&mut self) -> Result<Found, NodeError> {
         // The address in memory is as unique as a random number, and it stays the same.
         let instance = Arc::as_ptr(&self.engines).addr() as u64;
-        Ok(Found { instance, used: !lock(&self.engines).is_empty() })
+        Ok(Found { instance, used: !lock(&self.engines).is_empty(), has_risen: false })
     }
 
     fn claim(&mut self) -> Result<(), NodeError> {

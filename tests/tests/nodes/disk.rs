@@ -68,7 +68,7 @@ impl Disk for Memory {
 
 impl Disks for Memory {
     fn peek(&mut self) -> Result<Found, NodeError> {
-        Ok(Found { instance: 1, used: false })
+        Ok(Found { instance: 1, used: false, has_risen: false })
     }
     fn claim(&mut self) -> Result<(), NodeError> {
         Ok(())

@@ -15,7 +15,7 @@ use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
 use crate::config::EngineConfig;
 use crate::ids::PartitionId;
-use crate::ring::{Level, Ring};
+use crate::ring::Ring;
 use crate::rope::Bytes;
 use crate::store::{KeySet, LockSet};
 use crate::time::Span;
@@ -65,9 +65,8 @@ impl Batch {
     ) -> Self {
         let is_whole = is_whole && transactions.iter().any(|it| it.has_script);
         let partitioning = *ring.partitioning();
-        let level = ring.level();
         let seed = transactions.first().map_or(0, |it| it.seed);
-        let terms = Terms { partitioning, level, is_whole, most: 0, tells_most: false, seed };
+        let terms = Terms { partitioning, is_whole, most: 0, tells_most: false, seed };
         let rounds = Rounds::new(terms);
         let excerpts = Excerpts::default();
         let mut batch =
@@ -82,7 +81,7 @@ impl Batch {
         let BatchLimits { usual, serial } = self.limits;
         let terms = self.rounds.terms;
         let most = if self.is_serial { serial } else { usual };
-        let tells_most = most < serial && terms.level >= Level::RELEASE_0_4;
+        let tells_most = most < serial;
         let is_whole = terms.is_whole || self.roams();
         self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
         self.excerpts = Excerpts::default();
@@ -141,10 +140,10 @@ impl Batch {
 
     /// Lets the first round bring excerpts from remote participants, if later rounds may use them.
     pub(crate) fn ask_for_excerpts(&mut self, is_remote: impl Fn(PartitionId) -> bool) {
-        let Terms { partitioning, level, .. } = self.rounds.terms;
+        let partitioning = self.rounds.terms.partitioning;
         let are_useful = self.transactions.iter().any(|it| it.wants_excerpts() && it.is_open())
             && self.sites().keys().any(|id| is_remote(*id));
-        if !are_useful || self.was_bisected || level < Level::RELEASE_0_5 {
+        if !are_useful || self.was_bisected {
             return;
         }
         let mut wanted: BTreeMap<PartitionId, KeySet> = BTreeMap::new();

@@ -26,7 +26,6 @@ use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::message::{put_proto, take_proto};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
-use crate::ring::Level;
 use crate::store::{Store, Version};
 use crate::time::WallTime;
 
@@ -48,18 +47,17 @@ pub(super) enum Action {
     CopyRight,
     /// The second word is the member.
     CopyMember,
-    /// Lowers the bytes that the batch may return or build. The words are that number, a u32. It
-    /// needs the level of release 0.4.
+    /// Lowers the bytes that the batch may return or build. The words are that number, a u32.
     Limit,
-    /// From that level on: like `CopyValue`, but returns only the size of a large value.
+    /// Like `CopyValue`, but returns only the size of a large value.
     CopySmall,
-    /// From that level on: returns the names that the patterns of the SORT in its words form.
+    /// Returns the names that the patterns of the SORT in its words form.
     Formed,
-    /// From the level of release 0.5 on: returns what its command would store. See [`derived`].
+    /// Returns what its command would store. See [`derived`].
     Derive,
-    /// From that level on: stores the only copy as the result of its command.
+    /// Stores the only copy as the result of its command.
     Replace,
-    /// From that level on: returns an [`excerpt`] of the frozen keys.
+    /// Returns an [`excerpt`] of the frozen keys.
     Excerpt,
 }
 
@@ -126,9 +124,8 @@ impl<'a> Call<'a> {
     /// Its words as a command.
     pub(super) fn command(&self, buffer: &'a mut ArgsBuffer) -> Result<Queued<'a>, Malformed> {
         let args = buffer.decode(self.words)?;
-        let is_allowed = |spec: &&Spec| {
-            may_join(spec) && !spec.runs_script() && may_cross(spec, &args, Level::RELEASE_0_4)
-        };
+        let is_allowed =
+            |spec: &&Spec| may_join(spec) && !spec.runs_script() && may_cross(spec, &args);
         let is_of_module = args.get(0) == Some(NAME_FOR_MODULES.as_bytes());
         let of_module = Some(&RESTORE_MODULE).filter(|it| is_of_module && it.accepts(args.len()));
         let spec = resolve(&args).ok().or(of_module).filter(is_allowed).ok_or(Malformed)?;

@@ -1,7 +1,7 @@
 //! Commands that store a selection from their sources, such as ZRANGESTORE and SINTERSTORE.
 //!
-//! Their result may be far smaller than their sources. So from the level of release 0.5 on, the
-//! partition with most of these bytes *derives* it, and only a copy of the result travels.
+//! Their result may be far smaller than their sources. So the partition with most of these bytes
+//! *derives* it, and only a copy of the result travels.
 //!
 //! **Invariant: these commands change nothing but by one `Keys::replace`**, which also gives their
 //! reply and their events. So the partition of the destination needs only that step.

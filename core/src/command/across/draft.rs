@@ -34,7 +34,7 @@ const READ_BYTES: usize = 256 << 10;
 /// The bytes that a draft may use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DraftLimits {
-    /// See [`super::most_across`].
+    /// The most bytes of calls, results and built values that a batch holds at once.
     pub(crate) most: usize,
     /// It may store its `own` part of the free memory. Beyond that, the drafts of its engine may
     /// together store one result, as far as the `shared` memory lasts.

@@ -137,7 +137,7 @@ impl Execution {
             keys.push(key);
         }
         for command @ Queued { spec, keyspace, args } in &commands {
-            if !may_cross(spec, args, ring.level()) {
+            if !may_cross(spec, args) {
                 return Self::refused(UNNAMED);
             }
             let proto = protos.at(new.commands.len(), proto);
@@ -406,8 +406,8 @@ impl Execution {
         rounds: &Rounds,
         suspects: &BTreeSet<PartitionId>,
     ) -> Result<(), Setback> {
-        let Terms { partitioning, level, is_whole, .. } = &rounds.terms;
-        if !may_cross(command.spec, &command.args(&mut ArgsBuffer::default()), *level) {
+        let Terms { partitioning, is_whole, .. } = &rounds.terms;
+        if !may_cross(command.spec, &command.args(&mut ArgsBuffer::default())) {
             return Err(self.fail(UNNAMED));
         }
         match locks_of(&command, partitioning) {

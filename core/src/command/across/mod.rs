@@ -41,7 +41,6 @@ pub(crate) use rounds::Site;
 use crate::command::operation::names_its_keys;
 use crate::command::spec::Spec;
 use crate::resp::Args;
-use crate::ring::Level;
 
 pub(crate) const TOO_LARGE: &str = "ERR the transaction is too large to span partitions; nothing \
     was done. Split it, give its keys one {hash tag}, or raise --max-result-bytes";
@@ -50,14 +49,8 @@ pub(crate) const TOO_LARGE: &str = "ERR the transaction is too large to span par
 pub(crate) const UNAVAILABLE: &str =
     "CLUSTERDOWN A partition of the transaction is unavailable; nothing was done";
 
-/// The most bytes of calls, results and built values that a batch holds at once. Replicas of
-/// release 0.3 give each call of a piece a budget of 16 MB.
-pub(crate) fn most_across(result_bytes: usize, level: Level) -> usize {
-    if level >= Level::RELEASE_0_4 { result_bytes } else { result_bytes.min(16 << 20) }
-}
-
 /// Whether a command may use keys of several partitions.
-pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
+pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>) -> bool {
     let is_known = !spec.keys.is_empty() || all_keys::includes(spec) || spec.changes_indexes();
-    spec.runs_script() || names_its_keys(spec, args) || is_known && level >= Level::RELEASE_0_4
+    spec.runs_script() || names_its_keys(spec, args) || is_known
 }

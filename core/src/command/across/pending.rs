@@ -10,7 +10,6 @@ use crate::command::scan::scan_cursor;
 use crate::command::scope::Merge;
 use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Proto, Reply, Value, decode, put_decimal};
-use crate::ring::Level;
 
 /// The reply to a command that needs no further calls.
 #[derive(Debug)]
@@ -48,7 +47,7 @@ impl Pending {
             &Self::Step(_, partition, keyspace) => {
                 let step =
                     ScanStep { partition, partitioning: &rounds.terms.partitioning, keyspace };
-                put_step(parts[0], step, rounds.terms.level, reply)
+                put_step(parts[0], step, reply)
             }
             _ if parts.iter().any(|part| *part != parts[0]) => Err(Malformed),
             _ => merge(Merge::First, &parts[..1], core::iter::empty(), reply),
@@ -57,19 +56,14 @@ impl Pending {
 }
 
 /// Replies with the `result` of a step of SCAN, whose next place becomes the client's cursor.
-fn put_step(
-    result: &[u8],
-    step: ScanStep<'_>,
-    level: Level,
-    reply: &mut Reply<'_>,
-) -> Result<(), Malformed> {
+fn put_step(result: &[u8], step: ScanStep<'_>, reply: &mut Reply<'_>) -> Result<(), Malformed> {
     let Value::Array(mut items) = decode(result)?.ok_or(Malformed)?.0 else {
         reply.raw(result);
         return Ok(());
     };
     let Some(Value::Bulk(place)) = items.next() else { return Err(Malformed) };
     let place = scan_cursor(place).map_err(|_| Malformed)?;
-    let cursor = step.cursor((place > 0).then_some(place), level);
+    let cursor = step.cursor((place > 0).then_some(place));
     reply.array(2);
     reply.bulk_with(|out| put_decimal(out, cursor));
     reply.raw(items.encoded());

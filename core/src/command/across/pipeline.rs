@@ -13,7 +13,7 @@ use crate::resp::{Args, ArgsBuffer};
 /// The refusal of a pipeline, whatever its cause. No client gets it.
 pub(super) const ONE_BY_ONE: &str = "TRYAGAIN The scripts have to run one by one";
 
-/// The first argument of its EXEC: no watched keys, and a mark. It needs the level of release 0.5.
+/// The first argument of its EXEC: no watched keys, and a mark.
 const HEAD: &[u8] = &[0, 0, 0, 0, 1];
 
 /// Joins the encoded arguments of several EXECs, each with one script.

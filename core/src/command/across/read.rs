@@ -74,16 +74,14 @@ impl ReadAcross {
     /// names. Its calls and results may have `most` bytes.
     pub(crate) fn new((args, proto): (&Args<'_>, Proto), ring: &Ring, most: usize) -> Option<Self> {
         let partitioning = *ring.partitioning();
-        let level = ring.level();
-        let transaction = Transaction::parse(args).ok().filter(|_| level >= CALLS_RO.level)?;
+        let transaction = Transaction::parse(args).ok()?;
         let keys = transaction.only_reads().then(|| transaction.keys()).flatten()?;
         let keyspaces = transaction.commands.iter().map(|command| command.keyspace);
         let mut keyspaces: BTreeSet<_> =
             keys.iter().map(|it| it.keyspace).chain(keyspaces).collect();
         let keyspace =
             keyspaces.pop_first().filter(|_| keyspaces.is_empty() && !keys.is_empty())?;
-        let terms =
-            Terms { partitioning, level, is_whole: false, most, tells_most: false, seed: 0 };
+        let terms = Terms { partitioning, is_whole: false, most, tells_most: false, seed: 0 };
         let mut rounds = Rounds::new(terms);
         let mut sites = BTreeMap::new();
         for key in keys {

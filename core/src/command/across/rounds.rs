@@ -14,7 +14,6 @@ use crate::command::across::call::{Action, Call};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
-use crate::ring::Level;
 use crate::rope::{Bytes, Rope};
 use crate::time::Span;
 
@@ -61,7 +60,7 @@ impl Site {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Terms {
     pub(super) partitioning: Partitioning,
-    pub(super) level: Level,
+
     /// Whether it locks whole partitions. Then it may add any.
     pub(super) is_whole: bool,
     /// The limit for the bytes of its calls and results.

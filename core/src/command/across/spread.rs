@@ -22,7 +22,6 @@ use crate::command::transaction::Queued;
 use crate::command::types::json;
 use crate::ids::{Key, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::ring::Level;
 use crate::rope::{Bytes, Rope};
 
 type Copies<'k> = BTreeMap<Key<'k>, Bytes>;
@@ -242,13 +241,12 @@ impl<'a> Spread<'a> {
     /// where most of its bytes are.
     fn run_with_copies(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
         let mut runners = self.written_homes();
-        let level = rounds.terms.level;
         let Command { spec, keyspace, .. } = *self.command;
         let destination = derived::destination(&Queued { spec, keyspace, args: self.args });
-        if let Some(destination) = destination.filter(|_| level >= Level::RELEASE_0_5) {
+        if let Some(destination) = destination {
             return self.select(destination, probe, rounds);
         }
-        if runners.is_empty() && probe.heaviest.is_none() && level >= Level::RELEASE_0_4 {
+        if runners.is_empty() && probe.heaviest.is_none() {
             let (runner, sources) = self.weigh(probe, rounds)?;
             if let Some(pending) = self.run_if_small(runner, &sources, rounds) {
                 return Some(pending);

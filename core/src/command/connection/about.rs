@@ -44,10 +44,9 @@ fn lolwut(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 }
 
 /// MODULE LIST.
-fn module_list(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    let modules = if caller.facts.has_modules { &MODULES[..] } else { &[] };
-    reply.array(modules.len());
-    for &(name, version) in modules {
+fn module_list(_: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    reply.array(MODULES.len());
+    for (name, version) in MODULES {
         reply.map(4);
         reply.bulk(b"name");
         reply.bulk(name.as_bytes());

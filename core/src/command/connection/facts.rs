@@ -177,9 +177,6 @@ pub struct Facts<'a> {
     pub memory_report: Option<&'a Report>,
     /// Whether the engine moves values to close gaps in the heap.
     pub is_defragmenting: bool,
-    /// Whether the feature level allows JSON and search. A library that finds them in MODULE LIST
-    /// does not fall back to other commands.
-    pub has_modules: bool,
     /// What this node calls itself. Only HELLO, INFO and ROLE need it.
     pub(crate) role: Role,
     /// The slots without a leader, for CLUSTER INFO.
@@ -304,7 +301,7 @@ impl<'a> Facts<'a> {
             eventual_counts: EventualCounts::default(),
             memory_report: None,
             is_defragmenting: false,
-            has_modules: false,
+
             role: Role::default(),
             failed_slots: 0,
             sentinel_ports: &[],

@@ -3,7 +3,6 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::command::budget::Copies;
 use crate::command::connection::{Caller, Connection, selected};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -66,8 +65,6 @@ pub struct Transaction {
     pub(crate) publishes: bool,
     /// The outcomes of the AUTH and HELLO among them, in order.
     logins: Vec<QueuedLogin>,
-    /// How far its writes can multiply data.
-    pub(crate) growth: Copies,
 }
 
 /// What a queued AUTH or HELLO leaves to the commands behind it.
@@ -133,7 +130,6 @@ impl Transaction {
         self.needs_entry |= matches!(spec.run, Run::Write(_));
         self.has_script |= spec.runs_script();
         if may_join(spec) {
-            self.growth = self.growth.and(Copies::of(spec, args));
             self.collected.reserve(args.encoded_len());
             self.collected.add_as(Some(spec), self.keyspace, args);
             return Ok(());

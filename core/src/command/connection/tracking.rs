@@ -4,11 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::command::connection::{Caller, Effect, integer};
-use crate::command::table::CommandId;
 use crate::resp::{Args, Reply};
-
-/// Only `ON` needs its level.
-pub(in crate::command) const CLIENT_TRACKING: CommandId = CommandId::named("client|tracking");
 
 /// The prefixes of one client, and the bytes of each. Every change is compared with all of them.
 const MOST_PREFIXES: usize = 256;
@@ -141,7 +137,7 @@ fn refuse_overlap(prefix: &[u8], others: &[Vec<u8>], which: &str) -> Result<(), 
 }
 
 /// Whether CLIENT TRACKING with these arguments turns tracking on.
-pub(in crate::command) fn turns_on(args: &Args<'_>) -> bool {
+fn turns_on(args: &Args<'_>) -> bool {
     args.at(2).eq_ignore_ascii_case(b"on")
 }
 

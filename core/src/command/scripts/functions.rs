@@ -73,17 +73,11 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::string("library-name-pattern").after("LIBRARYNAME").optional(),
             Argument::word("withcode", "WITHCODE").optional(),
         ]),
-    change("function|load", -3, Run::Write(load), DENYOOM, "Adds a library.")
-        .revised(|args| has_quoted_name(args.at(args.len() - 1)))
-        .arguments(&[
-            Argument::word("replace", "REPLACE").optional(),
-            Argument::string("function-code"),
-        ]),
+    change("function|load", -3, Run::Write(load), DENYOOM, "Adds a library.").revised().arguments(
+        &[Argument::word("replace", "REPLACE").optional(), Argument::string("function-code")],
+    ),
     change("function|restore", -3, Run::Write(restore), DENYOOM, "Adds the libraries of a dump.")
-        .revised(|args| {
-            rdb::libraries(args.at(2), MOST_BYTES)
-                .is_ok_and(|all| all.iter().any(|it| has_quoted_name(it)))
-        })
+        .revised()
         .arguments(&[
             Argument::string("serialized-value"),
             Argument::one_of(
@@ -255,10 +249,6 @@ impl<'a> Change<'a> {
         self.answer(self.make(&mut apply.keys()?), reply);
         Ok(())
     }
-}
-
-fn has_quoted_name(code: &[u8]) -> bool {
-    Edition::is_needed(|edition| shebang::of_library(code, edition).is_ok())
 }
 
 /// Adds all of these libraries, or none. An error puts a name between two `quote`s.

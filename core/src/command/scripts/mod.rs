@@ -37,8 +37,6 @@ mod twin;
 mod values;
 mod write;
 
-use core::cell::Cell;
-
 pub(super) use across::{ScriptAcross, Yield, export_texts};
 pub(crate) use clock::Micros;
 pub(crate) use confined::is_confined;
@@ -57,18 +55,16 @@ pub(crate) use write::{Effects, ScriptWrite};
 
 use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
-use crate::command::run::{Apply, Done, Outcome, Reading, Run, Stop, View};
+use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::access::{ACCESS, RO, RW, UPDATE};
 use crate::command::spec::category::SCRIPTING;
 use crate::command::spec::flag::{NO_MANDATORY_KEYS, NOSCRIPT, READONLY, SKIP_MONITOR, STALE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::transaction::Transaction;
-use crate::ids::Keyspace;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 use crate::store::Store;
-use crate::time::WallTime;
 
 const FLAGS: u32 = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS;
 const DEPENDS: &str = "Depends on the script.";
@@ -90,8 +86,7 @@ const BY_NAME: &[Argument] = &arguments("function");
 const CHANGED: &[KeySpec] = &[KeySpec::new(Places::Counted(2), RW | ACCESS | UPDATE)];
 const READ: &[KeySpec] = &[KeySpec::new(Places::Counted(2), RO | ACCESS)];
 
-/// A command on scripts or functions. A mere look at them raises no level: while a member is too
-/// old for scripts, there are none, and the engine answers by itself.
+/// A command on scripts or functions. A mere look at them has no level.
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     let only_looks = matches!(run, Run::Read(_)) && flags & READONLY == 0;
     let level = if only_looks { Level::FIRST } else { Level::SCRIPTS };
@@ -173,15 +168,6 @@ fn write_script<'a>(args: &Args<'a>, apply: Apply<'_>, _: &mut Reply<'_>) -> Don
 fn read_script<'a>(args: &Args<'a>, _: &View<'_>, _: &mut Reply<'_>) -> Done<'a> {
     Envelope::of(args)?;
     Err(Stop::Long)
-}
-
-/// Answers a read of scripts or functions as a partition that has none.
-pub(crate) fn read_without_scripts(spec: &'static Spec, args: &Args<'_>, reply: &mut Reply<'_>) {
-    let now = WallTime(0);
-    let found = &Cell::default();
-    let reading = Reading { log: now, clock: now, chance: 0, found, steps: 0 };
-    let outcome = crate::command::read(spec, Keyspace(0), args, reading, &Store::new(0), reply);
-    assert_eq!(outcome, Outcome::Done, "an empty store answers at once");
 }
 
 /// The steps of Lua that take as long as a write takes for one item.

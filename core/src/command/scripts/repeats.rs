@@ -3,7 +3,6 @@
 //!
 //! So an engine sends `FUNCTION VIA node LOAD ...`, and each partition notes the nodes through
 //! which its latest changes have come. That row is not in the table, so only an engine can send it.
-//! Nodes know it from the level of release 0.4 on.
 //!
 //! **Invariant: a refused change counts as done only if it is in effect, and once for each node.**
 //! So a second load through the same node fails, as it does on a master of Redis.

@@ -61,7 +61,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[DESTINATION, NUMKEYS, INPUTS]),
     row("zinter", -3, Run::Read(zinter), READONLY)
-        .revised(|args| counts(args, 1))
+        .revised()
         .keys(READ_KEYS)
         .docs("sorted-set", "6.2.0", "Returns the members that all sets have.", INTER_TIME)
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITHSCORES]),
@@ -79,19 +79,19 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::integer("limit").after("LIMIT").optional(),
         ]),
     row("zinterstore", -4, Run::Write(zinterstore), WRITE | DENYOOM)
-        .revised(|args| counts(args, 2))
+        .revised()
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs("sorted-set", "2.0.0", "Stores the members that all sets have.", INTER_TIME)
         .arguments(&[DESTINATION, NUMKEYS, INPUTS, WEIGHTS, AGGREGATE]),
     row("zunion", -3, Run::Read(zunion), READONLY)
-        .revised(|args| counts(args, 1))
+        .revised()
         .keys(READ_KEYS)
         .docs("sorted-set", "6.2.0", "Returns the members that any of the sets has.", UNION_TIME)
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITHSCORES]),
     row("zunionstore", -4, Run::Write(zunionstore), WRITE | DENYOOM)
-        .revised(|args| counts(args, 2))
+        .revised()
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
@@ -186,13 +186,6 @@ fn behind_keys(args: &Args<'_>, at: usize) -> Result<usize, Stop<'static>> {
     }
     let behind = usize::try_from(count).unwrap_or(usize::MAX).saturating_add(at + 1);
     if behind <= args.len() { Ok(behind) } else { Err(texts::SYNTAX.into()) }
-}
-
-/// Whether a command with its number of keys at position `at` has AGGREGATE COUNT.
-fn counts(args: &Args<'_>, at: usize) -> bool {
-    let mut options = args.iter().skip(behind_keys(args, at).unwrap_or(args.len()));
-    options.any(|word| word.eq_ignore_ascii_case(b"AGGREGATE"))
-        && options.any(|word| word.eq_ignore_ascii_case(b"COUNT"))
 }
 
 /// The options of a command that combines sets.

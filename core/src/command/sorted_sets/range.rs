@@ -62,7 +62,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .replaced("6.2.0", "`ZRANGE` with the `BYSCORE` argument")
         .arguments(&[KEY, Argument::double("min"), Argument::double("max"), WITHSCORES, LIMIT]),
     row("zrangestore", -5, Run::Write(zrangestore), WRITE | DENYOOM)
-        .revised(|_| false)
+        .revised()
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::one(2, RO | ACCESS)])
@@ -77,7 +77,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             LIMIT,
         ]),
     row("zremrangebylex", 4, Run::Write(zremrangebylex), WRITE)
-        .revised(|_| false)
+        .revised()
         .merges(Merging::Assign)
         .keys(CUT)
         .docs("sorted-set", "2.8.9", "Removes the members within a range of names.", RANGE_TIME)

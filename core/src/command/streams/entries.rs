@@ -38,7 +38,7 @@ const EACH_REMOVED: &str = "O(log(N)+M) where M is the number of removed entries
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
     row("xadd", -5, Run::Write(xadd), WRITE | DENYOOM | FAST)
-        .revised(|args| Edition::is_needed(|edition| Addition::parse(args, edition).is_ok()))
+        .revised()
         .keys(EDIT)
         .tips(TIMED)
         .docs("stream", "5.0.0", "Adds an entry to a stream, and returns its id.", EACH_REMOVED)
@@ -82,7 +82,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::string("max-deleted-id").after("MAXDELETEDID").optional(),
         ]),
     row("xtrim", -4, Run::Write(xtrim), WRITE)
-        .revised(|args| Edition::is_needed(|edition| trim_of(args, edition).is_ok()))
+        .revised()
         .keys(REMOVE)
         .tips(TIMED)
         .docs("stream", "5.0.0", "Removes the oldest entries of a stream.", EACH_REMOVED)

@@ -44,7 +44,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .growing(Growth::Arguments)
         .returning()
         .rereading()
-        .revised(|_| false)
+        .revised()
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .tips(TIMED)
         .docs(
@@ -57,7 +57,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     row("xclaim", -6, Run::Write(xclaim), WRITE | FAST)
         .growing(Growth::Arguments)
         .returning()
-        .revised(|_| false)
+        .revised()
         .keys(EDIT)
         .tips(TIMED)
         .docs("stream", "5.0.0", "Gives pending entries to a consumer.", EACH_ID)

@@ -55,7 +55,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     row("xreadgroup", -7, Run::Write(xreadgroup::<true>), WRITE | BLOCKING)
         .growing(Growth::Claimed)
         .returning()
-        .revised(|_| false)
+        .revised()
         .keys(&[KeySpec::new(Places::HalfBehind("STREAMS", 4), RW | ACCESS)])
         .docs(
             "stream",

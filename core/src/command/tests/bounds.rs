@@ -7,7 +7,7 @@ use core::cell::Cell;
 
 use super::{Leader, carry_out};
 use crate::command::{
-    Applying, Collected, Outcome, Reading, encode, encode_bounded, multiplies, read, resolve,
+    Applying, Collected, Outcome, Reading, encode, encode_bounded, read, resolve,
 };
 use crate::ids::Keyspace;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
@@ -127,21 +127,6 @@ fn a_read_beyond_its_bound_gets_only_an_error() {
         });
         assert_eq!(outcome, Outcome::Done);
         assert_eq!(out, b"-ERR the answer would have more than 1024 bytes\r\n", "{line}");
-    }
-}
-
-#[test]
-fn only_writes_that_multiply_data_raise_the_level() {
-    for (line, wanted) in [
-        ("SORT k GET * STORE d", true),
-        ("SORT k STORE d", false),
-        ("SETRANGE k 500000000 x", true),
-        ("SETRANGE k 5 x", false),
-        ("GETEX k; SET k v GET; COPY k a; SUNIONSTORE a b; LMOVE a a LEFT LEFT", true),
-        ("GETEX k; SET k v; SET k v; INCR n; LPOP a; LPOP a; GET k", false),
-    ] {
-        let found = with_args(line, |args| multiplies(resolve(args).expect("a command"), args));
-        assert_eq!(found, wanted, "{line}");
     }
 }
 

@@ -14,7 +14,6 @@ use crate::command::{
 };
 use crate::ids::{KEYSPACES, Keyspace};
 use crate::resp::{Args, ArgsBuffer};
-use crate::ring::Level;
 use crate::store::Version;
 use crate::time::WallTime;
 
@@ -107,7 +106,7 @@ fn each_sample(mut visit: impl FnMut(&str, &'static Spec, &Args<'_>, &mut Leader
 fn write(spec: &Spec, args: &Args<'_>, quota: u64, leader: &mut Leader) -> (Vec<u8>, usize) {
     let mut op = Vec::new();
     let before = size(leader);
-    encode_quota(Quota::new(&leader.store, quota, Level::SPOKEN), &mut op);
+    encode_quota(Quota::new(&leader.store, quota), &mut op);
     encode_bounded(spec, Keyspace(0), args, 1 << 20, &mut op);
     let now = WallTime(leader.log);
     let version = Version(1000);

@@ -25,7 +25,6 @@ use crate::engine::clients::parked::across;
 use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
 use crate::engine::clients::parked::login::Looked;
-use crate::engine::clients::parked::spanning;
 use crate::engine::clients::route::guards;
 use crate::engine::clients::route::router::{CROSS_SLOT, homes_of, partition_of};
 use crate::engine::clients::scripts::{Scripts, may_leave};
@@ -63,15 +62,14 @@ impl Clients {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
         let keyspace = keyspace.unwrap_or(asked.keyspace);
-        let is_offered = across::is_offered(context.sessions.client(ticket.client), context.ring);
+        let is_offered = across::is_offered(context.sessions.client(ticket.client));
         let home = home_of(spec, args, keyspace, context.ring);
         if let Ok(Home::Consensus(home)) = home
             && self.router.redirect_queued(home, asked, context)
         {
             return connection(ticket, context).fail_transaction();
         }
-        let level = context.ring.level();
-        let spec = command::restoring_modules(spec.at(level), args, level);
+        let spec = command::restoring_modules(spec, args, context.ring.level());
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
         let before = transaction.memory();
@@ -102,7 +100,7 @@ impl Clients {
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let home = partition_of(spec, args, asked.keyspace, context.partitioning);
-        let is_offered = across::is_offered(context.sessions.client(ticket.client), context.ring);
+        let is_offered = across::is_offered(context.sessions.client(ticket.client));
         let transaction = connection(ticket, context).transaction.as_ref();
         let known = transaction.and_then(|transaction| transaction.partition);
         let bytes = transaction.map_or(0, |transaction| transaction.bytes());
@@ -244,13 +242,7 @@ impl Clients {
             let mut homes = across::participants(&commands, context).into_iter();
             match (homes.next(), homes.next()) {
                 (Some(home), None) => Some(Route::to(home)),
-                _ if across::is_offered(
-                    context.sessions.client(asked.ticket.client),
-                    context.ring,
-                ) =>
-                {
-                    None
-                }
+                _ if across::is_offered(context.sessions.client(asked.ticket.client)) => None,
                 _ => {
                     return end_unapplied(asked, |reply| reply.error(command::SEALED), context);
                 }
@@ -352,8 +344,7 @@ pub(super) fn crosses(
     scripts: &Scripts,
     context: &Context<'_>,
 ) -> bool {
-    let may_leave =
-        guards::are_known(context.ring) && across::is_offered(Some(client), context.ring);
+    let may_leave = guards::may_be_needed(context.ring) && across::is_offered(Some(client));
     let mut crosses = transaction.is_across;
     if transaction.has_script && transaction.eventual.is_none() && may_leave && !crosses {
         crosses = !transaction.collected.may_be_undone();
@@ -372,9 +363,9 @@ fn may_be_left_out(spec: &Spec) -> bool {
 }
 
 /// The row by which a client's EXEC runs: that of a read, if its transaction only reads.
-pub(super) fn row_of(exec: &'static Spec, connection: &Connection, ring: &Ring) -> &'static Spec {
+pub(super) fn row_of(exec: &'static Spec, connection: &Connection) -> &'static Spec {
     let is_read = connection.transaction.as_ref().is_some_and(|it| it.is_read());
-    if is_read && ring.level() >= EXEC_RO.level { &EXEC_RO } else { exec }
+    if is_read { &EXEC_RO } else { exec }
 }
 
 /// Finds the new partition of a client's transaction. Versions of keys mean nothing there.
@@ -382,7 +373,7 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     if client.parked() == Some(Parked::Watch) {
         client.connection.transaction.get_or_insert_default().outdated = true;
     }
-    let is_offered = across::is_offered(Some(client), ring);
+    let is_offered = across::is_offered(Some(client));
     let transaction = client.connection.transaction.as_deref_mut();
     let Some(transaction) = transaction.filter(|it| it.eventual.is_none()) else { return };
     transaction.outdated |= transaction.collected.watched() > 0;
@@ -490,7 +481,7 @@ fn home_of(
     let home = partition_of(spec, args, keyspace, partitioning);
     if let Err(error) = home
         && !is_eventual
-        && may_cross(spec, args, ring.level())
+        && may_cross(spec, args)
         && let Some(first) = homes_of(spec, args, keyspace, partitioning).next()
     {
         return Ok(Home::Across(first, error));
@@ -506,11 +497,11 @@ fn home_of(
         home.or(partitioning.whole(keyspace).filter(|_| one || !all)).ok_or(CROSS_SLOT)
     });
     match spec.scope {
-        _ if !is_eventual && home.is_err() && may_cross(spec, args, ring.level()) => {
+        _ if !is_eventual && home.is_err() && may_cross(spec, args) => {
             Ok(Home::Across(partitioning.first(), CROSS_SLOT))
         }
         _ if !is_eventual => home.map(Home::Consensus),
-        Scope::Read | Scope::Write if !spanning::is_offered(spec, ring) => {
+        Scope::Read | Scope::Write if !command::may_span(spec) => {
             home.map(|home| Home::Eventual(Some(home)))
         }
         _ => Ok(Home::Eventual(home.ok())),

@@ -121,13 +121,11 @@ impl Partition {
     pub(in crate::engine) fn disk_forgot(
         &mut self,
         missed: Missed,
-        others: bool,
+
         context: &mut Context<'_>,
     ) -> bool {
         self.with_replica(context, |replica, context| {
-            if others {
-                replica.disk_forgot(missed, context);
-            }
+            replica.disk_forgot(missed, context);
             true
         })
     }

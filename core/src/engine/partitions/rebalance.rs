@@ -76,7 +76,7 @@ impl Strays {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        if context.now.mono < self.period_ends || context.ring.is_fixed() {
+        if context.now.mono < self.period_ends {
             return;
         }
         self.period_ends = context.now.mono.plus(Span(2 * context.config.timing.rebalance_after.0));

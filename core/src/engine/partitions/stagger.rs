@@ -10,7 +10,6 @@ use crate::config::Size;
 use crate::context::Context;
 use crate::ids::{NodeId, PartitionId};
 use crate::peers::SnapshotStage;
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The heartbeats for which an engine listens: one to the others, one back, and their way.
@@ -36,10 +35,9 @@ struct Due {
 }
 
 impl Stagger {
-    /// Turns need other nodes whose heartbeats tell of snapshots, and enough bytes of `keys`.
+    /// Turns need other nodes , and enough bytes of `keys`.
     pub(super) fn review(&mut self, keys: u64, context: &Context<'_>) {
-        self.is_on = context.ring.level() >= Level::RELEASE_0_5
-            && !context.peers.peers().is_empty()
+        self.is_on = !context.peers.peers().is_empty()
             && keys >= LEAST_KEYS.within(&context.config.limits) as u64;
     }
 

@@ -14,7 +14,6 @@ use crate::ids::{Epoch, Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
 use crate::peers::Peer;
 use crate::replica::Replica;
-use crate::ring::Level;
 use crate::time::{Instant, Now, Span, WallTime};
 
 /// How often contacts are renewed. They last several times as long.
@@ -119,8 +118,7 @@ impl Heartbeats {
         }
         cold_path();
         self.next = now.plus(context.config.timing.heartbeat_every);
-        self.builds_index = context.ring.level() >= Level::RELEASE_0_7
-            && partitions.replicas().any(Replica::builds_index);
+        self.builds_index = partitions.replicas().any(Replica::builds_index);
         if now >= self.renews_at {
             self.renews_at = now.plus(RENEW_EVERY);
             neighbours::keep_contacts(partitions, context);
@@ -166,18 +164,17 @@ impl Heartbeats {
         }
         let peers = &*context.peers;
         let peer = peers.peer(node).expect("it was just looked at");
-        let knows_syncs = context.ring.level() >= Level::RELEASE_0_3;
         let heartbeat = Heartbeat {
             life: context.life,
             knows: peer.lives.latest(),
-            lives: peers.own_lives.report(&peer.lives, context.ring.level() >= Level::RELEASE_0_7),
+            lives: Some(peers.own_lives.report(&peer.lives)),
             stalled: peers.stalled,
-            disk: (context.ring.level() >= Level::RELEASE_0_5).then_some(peers.disk),
+            disk: Some(peers.disk),
             hears: peer.alive,
             direct: peer.near,
             needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
-            skips_syncs: context.config.fsync != Fsync::Always && knows_syncs,
+            skips_syncs: context.config.fsync != Fsync::Always,
             builds_index: self.builds_index,
             loads_index: peers.loads_index,
             leads: self.leads.ours(peer.node),
@@ -292,7 +289,7 @@ impl Heartbeats {
             peer.changed_at = now;
         }
         let lost = peer.note_published(heartbeat.life, heartbeat.published);
-        let has_ring = heartbeat.epoch > Epoch(0) || context.ring.is_fixed();
+        let has_ring = heartbeat.epoch > Epoch(0);
         peer.lives.note(heartbeat.life, heartbeat.lives, has_ring);
         let has_news_of_lives = peer.lives != heard_lives;
         peer.life = heartbeat.life;
@@ -321,7 +318,7 @@ impl Heartbeats {
             partitions.each(context, |partition, context| partition.peer_restarted(from, context));
             context.lines.reset(from);
             self.greet(from, partitions, context);
-        } else if newly_stalled && !context.peers.is_heard_as_leader(from) {
+        } else if newly_stalled && !context.peers.alive(from) {
             partitions.each(context, |partition, context| partition.peer_unfit(from, context));
         } else if heartbeat.stalled {
             partitions.each(context, |partition, _| partition.peer_stalled());

@@ -15,7 +15,6 @@ use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{self, Message};
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// How often an announcement without news is repeated.
@@ -56,7 +55,7 @@ impl Announcer {
         let peers = &*context.peers;
         let mut before = core::mem::take(&mut self.told);
         let in_contact = peers.peers().iter().filter(|it| it.contact.is_open()).map(|it| it.node);
-        let listens = |node| peers.connected(node) && peers.level(node) >= Some(Level::RELEASE_0_5);
+        let listens = |node| peers.connected(node) && peers.level(node).is_some();
         for node in in_contact.filter(|node| listens(*node)) {
             let mut pairs = Vec::new();
             for replica in led.iter().filter(|it| it.base.raft().followers().all(|it| it != node)) {

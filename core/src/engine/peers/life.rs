@@ -50,10 +50,8 @@ impl Engine {
     ) -> bool {
         let Shared { peers, life, begun, ring, .. } = &mut self.shared;
         let known = heartbeat.knows;
-        // An empty node sends reports once it has heard one. Until then it knows only substitutes.
-        let is_empty = heartbeat.epoch == Epoch(0)
-            && ring.epoch() > Epoch(0)
-            && ring.level() >= Level::RELEASE_0_7;
+        // An empty node of release 0.7 reports nothing at first. It knows only substitutes.
+        let is_empty = heartbeat.epoch == Epoch(0) && ring.epoch() > Epoch(0);
         let report = heartbeat.lives.or_else(|| is_empty.then(LivesReport::default));
         let Some(missed) = peers.own_lives.judge(*life, known, report) else {
             return true;
@@ -72,16 +70,13 @@ impl Engine {
         let life = self.shared.life;
         out.events.push(Event::Forgot { told_by: from, life, known });
         self.shared.peers.own_lives.note_missed(missed);
-        // The ring here is as old as the disk, so it may not know of other copies.
-        let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
         let above = match missed {
             Missed::TrustedLife => above_unheard(known),
             Missed::Substitutes => known,
         };
-        self.rise(known, above, others, out);
+        self.rise(known, above, true, out);
         let context = &mut self.shared.context(out);
-        self.partitions
-            .each(context, |partition, context| partition.disk_forgot(missed, others, context));
+        self.partitions.each(context, |partition, context| partition.disk_forgot(missed, context));
         // Then the real disk can still resume, if it returns in place of this one.
         let needs_repairs = self.partitions.replicas().all(|it| it.base.raft().damaged());
         if missed == Missed::TrustedLife && needs_repairs {

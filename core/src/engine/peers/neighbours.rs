@@ -92,7 +92,7 @@ impl Engine {
     pub(in crate::engine) fn meet(&mut self, node: NodeId) {
         let shared = &mut self.shared;
         let new = shared.peers.peer(node).is_none() && node != shared.config.node;
-        if new && node.is_possible() && !shared.ring.is_fixed() {
+        if new && node.is_possible() {
             shared.peers.set_neighbour(node, !shared.peers.large, shared.now.mono);
         }
     }

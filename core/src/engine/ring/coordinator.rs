@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::context::Context;
 use crate::ids::{EngineId, Epoch, NodeId};
-use crate::ring::{Level, Participant, Phase, Ring, Step};
+use crate::ring::{Participant, Phase, Ring, Step};
 use crate::time::Instant;
 
 /// The reports of the present phase.
@@ -66,7 +66,7 @@ impl Coordinator {
                 }
             }
             Phase::Sealing if copied => return Some(Step::Switch),
-            Phase::Sealing if late && reshard.is_overdue() && ring.level() >= Level::PATCHES => {
+            Phase::Sealing if late && reshard.is_overdue() => {
                 let mut sources = ring.partitioning().each_partition();
                 return sources.find(|id| !is_ready(Participant::Source(*id))).map(Step::GiveUp);
             }

@@ -119,7 +119,7 @@ impl RingFollower {
         let count =
             SENT_A_TURN.within(&context.config.limits).div_ceil(bytes.len()).min(self.askers.len());
         for to in self.askers.drain(..count) {
-            if !context.clogged(to) && !context.ring.is_fixed() {
+            if !context.clogged(to) {
                 message::send(&mut context.out.sends, to.0, &Message::Ring(&bytes));
             }
         }
@@ -137,7 +137,7 @@ impl RingFollower {
 
     /// Takes a ring, if it is newer.
     pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
-        if !context.ring.is_fixed() && ring.epoch() > self.newest(context) {
+        if ring.epoch() > self.newest(context) {
             pass_on(&ring, context);
             self.next = Some(ring);
             self.ask_at = Instant(0);
@@ -285,11 +285,13 @@ pub(super) fn pass_on(ring: &Ring, context: &mut Context<'_>) {
 }
 
 impl Engine {
-    /// The level of the newest ring that this engine has written, or asks to write. A driver that
-    /// marks its files with the level does so before it carries out the disk work of a turn.
+    /// The level of the files that this engine has written, or asks to write. A driver that marks its
+    /// files with the level does so before it carries out the disk work of a turn. A high level in that
+    /// mark also shows that the node has had a ring.
     #[inline]
     pub fn stored_level(&self) -> Level {
-        self.ring.saving.as_ref().unwrap_or(&self.shared.ring).level()
+        let ring = self.ring.saving.as_ref().unwrap_or(&self.shared.ring);
+        if ring.epoch() > Epoch(0) { ring.level() } else { ring.stored_level() }
     }
 
     /// A ring is on disk: the engine follows it from now on.
@@ -306,9 +308,6 @@ impl Engine {
         let ring = Arc::clone(&self.shared.ring);
         let context = &mut self.shared.context(out);
         self.partitions.follow_eventual_rows(&mut self.ring.leftovers, context);
-        if ring.is_fixed() {
-            return;
-        }
         self.drop_partitions(before, out);
         let Self { shared, partitions, strays, clients, ring: follower, .. } = self;
         let context = &mut shared.context(out);
@@ -397,8 +396,6 @@ fn silent_for(span: Span, silent: &Silent, context: &Context<'_>) -> Vec<NodeId>
 /// The members that lack room for plans, as far as their reports show.
 pub(super) fn space(ring: &Ring, context: &Context<'_>) -> Space {
     let peers = &*context.peers;
-    // A member that has just joined may not have announced its level yet.
-    let will_report =
-        |node| context.seems_fit(node) && peers.level(node).is_none_or(|it| it >= Level::EVICTION);
+    let will_report = |node| context.seems_fit(node);
     Space::new(ring, |node| peers.rooms.of(node).copied(), will_report)
 }

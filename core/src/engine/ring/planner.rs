@@ -209,11 +209,11 @@ fn found(first: &Ring, level: Level, partitions: &Partitions) -> Ring {
 /// The highest level that all founders speak. `None`: a founder runs, and will announce its level.
 ///
 /// A founder that has not started yet holds up no other. If it turns out to be older, it is refused
-/// before it has any keys. A driver that announces no levels gets the first.
+/// before it has any keys. A driver that announces no levels gets the lowest.
 fn founding_level(context: &Context<'_>) -> Option<Level> {
     context.ring.nodes().try_fold(Level::SPOKEN, |lowest, node| match context.level_of(node) {
         Some(level) => Some(lowest.min(level)),
-        None if context.peers.level(context.config.node).is_none() => Some(Level::FIRST),
+        None if context.peers.level(context.config.node).is_none() => Some(Level::LOWEST),
         None => (!context.peers.alive(node)).then_some(lowest),
     })
 }

@@ -11,7 +11,6 @@ use crate::engine::transactions::send;
 use crate::ids::{BatchId, EngineId, NodeId, PartitionId};
 use crate::message::{Order, Report};
 use crate::replica::transactions::submissions::patience_with;
-use crate::ring::Level;
 use crate::rope::Payload;
 use crate::time::{Instant, Span, WallTime};
 
@@ -43,8 +42,6 @@ pub(super) struct Attempt {
     locking_since: Option<Instant>,
     locked_since: Option<Instant>,
     local: LocalDrafts,
-    /// Whether calls may say how long that round took.
-    tells_gap: bool,
     /// The participants that owe results, and when each was last heard.
     awaited: BTreeMap<PartitionId, Instant>,
     /// In a serial batch: the engine whose participants have got the round.
@@ -68,7 +65,7 @@ impl Attempt {
             locking_since: None,
             locked_since: None,
             local: LocalDrafts::default(),
-            tells_gap: false,
+
             awaited: BTreeMap::new(),
             asked: None,
             begun: Instant(0),
@@ -93,9 +90,7 @@ impl Attempt {
                 self.failed.extend(taken.err().map(|_| from));
                 if !self.batch.sites()[&from].is_awaited() {
                     self.awaited.remove(&from);
-                    if let Some(since) =
-                        self.locking_since.filter(|_| number == 0 && self.tells_gap)
-                    {
+                    if let Some(since) = self.locking_since.filter(|_| number == 0) {
                         self.batch.note_lock_gap(now.since(since));
                     }
                 }
@@ -118,14 +113,13 @@ impl Attempt {
     ) -> Option<Instant> {
         if !self.has_begun() {
             self.batch.ask_for_excerpts(|id| partitions.replica(id).is_none());
-        } else if context.ring.level() >= Level::RELEASE_0_4 {
+        } else {
             self.local.serve((self.id, &mut self.batch), partitions, context);
         }
         self.batch.address_leaders();
         self.locking_since.get_or_insert(context.now.mono);
         let sites = self.batch.sites().iter().filter(|(_, site)| site.is_awaited());
         self.begun = context.now.mono;
-        self.tells_gap = context.ring.level() >= Level::RELEASE_0_4;
         self.way = context.config.way_of(sites.clone().map(|(_, it)| it.calls.len() as u64).sum());
         self.awaited = sites.map(|(id, _)| (*id, self.begun)).collect();
         self.resend(partitions, context);

@@ -22,7 +22,6 @@ use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::{Order, Query, Question, Report};
 use crate::replica::Replica;
 use crate::replica::transactions::submissions;
-use crate::ring::Level;
 use crate::rope::{Payload, Rope};
 use crate::time::{Instant, Span, Stamp, WallTime};
 use attempt::Attempt;
@@ -114,10 +113,8 @@ impl Transactions {
     /// need the others, and whether the suspects are back.
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Some(coordinator) = self.follow_leader(partitions) else { return };
-        if context.ring.level() >= Level::RELEASE_0_4 {
-            let Replica { base, submissions, .. } = leader(partitions);
-            submissions.reassure(base, context);
-        }
+        let Replica { base, submissions, .. } = leader(partitions);
+        submissions.reassure(base, context);
         let remembered = Span(SLOW_FOR * context.config.timing.patience.0);
         coordinator.answered_late.retain(|_, at| context.now.mono.since(*at) < remembered);
         coordinator.suspects.retain(|id| context.partitioning.has(*id));
@@ -218,9 +215,7 @@ impl Coordinator {
         for (id, batch) in core::mem::take(&mut leader(partitions).submissions.locked) {
             assert!(batch <= self.last, "a later leader may have decided a later batch");
             if Some(batch) == running {
-                if context.ring.level() >= Level::RELEASE_0_4 {
-                    send(id, Order::Continue { batch }, partitions, context);
-                }
+                send(id, Order::Continue { batch }, partitions, context);
             } else if self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
                 let piece = Piece::share_kept(&leader(partitions).base.store, id, batch);
                 let piece = Payload::Shared(&piece);
@@ -392,10 +387,10 @@ fn send(
 }
 
 /// The time on the clock by which participants convert the Unix times of a script.
-fn unix_time(Context { now, peers, ring, .. }: &Context<'_>) -> WallTime {
+fn unix_time(Context { now, peers, .. }: &Context<'_>) -> WallTime {
     /// Clocks that seem to lag by no more may only be far away. To follow them would shorten TTLs.
     const TRANSIT_MS: i64 = 200;
     let skew = peers.skew(now.wall, *now, None);
-    let is_wrong = ring.level() >= Level::RELEASE_0_5 && !(0..=TRANSIT_MS).contains(&skew);
+    let is_wrong = !(0..=TRANSIT_MS).contains(&skew);
     now.wall.shifted(if is_wrong { -skew } else { 0 })
 }

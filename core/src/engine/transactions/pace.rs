@@ -8,13 +8,13 @@ use alloc::vec::Vec;
 
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
-use crate::command::{Batch, BatchLimits, most_across, stored_ring};
+use crate::command::{Batch, BatchLimits};
 use crate::context::read_queue::lacks_room;
 use crate::context::{Context, Origin};
 use crate::ids::PartitionId;
+use crate::replica::Replica;
 use crate::replica::transactions::submissions::Submissions;
-use crate::replica::{Base, Replica};
-use crate::ring::{Level, Row};
+use crate::ring::Row;
 use crate::time::{Instant, Span};
 
 /// All transactions wait with a batch. So it waits only until the clients that do not read are
@@ -61,11 +61,9 @@ impl Pace {
         let now = context.now.mono;
         let submissions = &replica.submissions;
         let since = self.waits_since.take().unwrap_or(now);
-        let lacks_ring =
-            !submissions.is_empty() && is_outdated(context.ring.level(), &replica.base);
         let is_crowded = self.has_large_replies
             && submissions.origins().take(self.len).any(|origin| lacks_room(origin, 0, context));
-        let waits = (lacks_ring || is_crowded) && now.since(since) < LONGEST_WAIT;
+        let waits = is_crowded && now.since(since) < LONGEST_WAIT;
         self.waits_since = waits.then_some(since);
         waits
     }
@@ -82,7 +80,7 @@ impl Pace {
 
 /// The bounds of a batch that begins now.
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
-    let serial = most_across(context.config.limits.result_bytes, context.ring.level());
+    let serial = context.config.limits.result_bytes;
     let allowance = context.books.budget().allowance(context.config.engines);
     let room = context.sessions.room.portion().min(allowance);
     BatchLimits { usual: serial.min(room), serial }
@@ -115,12 +113,4 @@ pub(super) fn await_permit(
     // A large command in the queue has the turn, and cannot end before this batch.
     let is_lent = submissions.has_larger(large);
     (!is_granted && !is_lent).then(|| now.plus(POLL_EVERY))
-}
-
-/// Whether other engines may follow a newer ring, and submit what this level refuses. None submits
-/// anything below the level of release 0.3.
-fn is_outdated(level: Level, base: &Base) -> bool {
-    level < Level::RELEASE_0_3
-        || level < Level::RELEASE_0_4
-            && stored_ring(&base.store).is_some_and(|ring| ring.level() > level)
 }

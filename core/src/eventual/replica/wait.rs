@@ -6,7 +6,6 @@ use crate::dots::Dot;
 use crate::eventual::waiters::{Confirmation, Wait};
 use crate::ids::{Index, NodeId};
 use crate::message::{self, Finding, Message, Query, Question};
-use crate::ring::Level;
 use crate::time::Span;
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
@@ -45,7 +44,7 @@ impl EventualReplica {
     /// Returns the entry with which that is done here.
     fn sync_everywhere(&mut self, wanted: i64, context: &mut Context<'_>) -> Index {
         let last = Dot { actor: self.crdt.actor(), sequence: self.sequence() };
-        if wanted > 0 && !context.all_sync() && context.ring.level() >= Level::RELEASE_0_5 {
+        if wanted > 0 && !context.all_sync() {
             let engine = context.config.engine;
             let question = Question::Holds(last);
             let query = Query { partition: self.id, engine, life: context.life, question };

@@ -5,7 +5,6 @@ use crate::command::spec::category::{SCRIPTING, STREAM};
 use crate::command::{Scope, Spec};
 use crate::context::Context;
 use crate::ids::{PartitionId, Term};
-use crate::ring::Level;
 use crate::store::Store;
 
 /// The texts of EVAL take this part of `maxmemory`, and so do those of SCRIPT LOAD.
@@ -34,8 +33,7 @@ impl Retention {
         store: &Store,
         Context { ring, peers, books, .. }: &Context<'_>,
     ) -> Option<u32> {
-        let has_level = ring.level() >= Level::RELEASE_0_3 && ring.has(id);
-        books.budget().process().filter(|_| has_level)?;
+        books.budget().process().filter(|_| ring.has(id))?;
         let rooms = ring.row(id).nodes().filter_map(|node| peers.rooms.of(node));
         let memory = rooms.map(|room| room.memory).min()?;
         let bytes = (memory / MEMORY_PART / replicas).clamp(LEAST_BYTES, MOST_BYTES) as u32;

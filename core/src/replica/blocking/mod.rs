@@ -36,7 +36,6 @@ use crate::replica::base::Base;
 use crate::replica::blocking::claims::{Claims, Names};
 use crate::replica::blocking::wake::live_content;
 use crate::resp::{Args, ArgsBuffer};
-use crate::ring::Level;
 use crate::session::NAME_BYTES;
 use crate::store::{LockSet, Type};
 use crate::time::{Instant, Span};
@@ -488,8 +487,6 @@ fn give_rank(
 ) -> Rank {
     let Waiter { node, number, .. } = waiter;
     let rank = Rank { partition: base.id, term: base.raft.term(), since };
-    if context.ring.level() >= Level::RELEASE_0_5 {
-        context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
-    }
+    context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
     rank
 }

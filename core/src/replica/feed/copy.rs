@@ -20,7 +20,6 @@ use crate::ids::{Index, Term};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
 use crate::outputs::FileId;
 use crate::raft::{Progress, Raft, State};
-use crate::ring::Level;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Block, Follower, Spot, Unreadable};
@@ -184,8 +183,8 @@ impl Copy {
         }
         // Without the entries behind it, a copy leaves the follower in need of another one.
         let lacks_log = !self.is_repair && term_at(id, raft, self.index(), wal).is_none();
-        let has_lost_log = lacks_log && wal.reads.are_on;
-        if self.source.is_removed(id, wal) || has_lost_log {
+
+        if self.source.is_removed(id, wal) || lacks_log {
             return Some(End::Removed);
         }
         // A repair brings only keys, and now the follower also lacks entries.
@@ -296,7 +295,6 @@ impl Copy {
     /// Whether the first chunk travels in pieces. It has all cached replies to forwarded writes.
     fn has_long_header(&self, context: &Context<'_>) -> bool {
         self.chunk(0).len() > context.config.limits.chunk_bytes + HEADER_SLACK
-            && context.ring.level() >= Level::RELEASE_0_5
     }
 
     /// Whether such a chunk is on its way. The next ones would overtake it, and be dropped.

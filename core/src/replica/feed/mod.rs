@@ -258,7 +258,7 @@ impl Feeds {
                 copy: None,
                 flow: Flow::new(raft, context),
                 needs_repair: false,
-                uses_files: context.wal.reads.are_on,
+                uses_files: true,
                 bad: None,
                 present_at: context.now.mono,
                 has_copied: false,

@@ -56,7 +56,6 @@ use crate::message::{self, Answer, Fate, Forward, Message};
 use crate::replica::write::step_down;
 use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
-use crate::ring::Level;
 use crate::session::Sender;
 
 pub(crate) use applied_once::{Answers, LARGE_ANSWER, Verdict};
@@ -91,7 +90,6 @@ pub(crate) fn dispatch(
         && may_skip
         && !(write && pauses_writes(replica))
         && !replica.waits_for_disk(request.spec, request.keyspace, &request.args, context)
-        && !context.is_early_watch(request.spec)
         && replica.backlog.has_room(context.config.node, request.spec);
 
     // Only the outbox gives numbers, so such a write passes through it even at the leader.
@@ -187,7 +185,7 @@ pub(crate) fn receive(
     // The ack level `local` answers before the write is applied. That is right only if no earlier
     // write of its node is missing, because the replicas would refuse it then.
     let is_unbroken = write.is_some_and(|write| receiver.is_unbroken(write));
-    let local = is_unbroken && forward.local && context.forwards_local_writes();
+    let local = is_unbroken && forward.local;
     replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
@@ -287,17 +285,5 @@ fn is_busy(
         return true;
     }
     let is_held_by_backup = replica.holds.is_active() && writes(spec);
-    is_held_by_backup || !replica.base.serves() || is_ahead_of_level(spec, args, context)
-}
-
-/// Whether the sender of a command has waited for a level that this node has not heard of yet.
-#[inline]
-fn is_ahead_of_level(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
-    if context.is_early_watch(spec) {
-        return true;
-    }
-    command::may_multiply(spec)
-        && writes(spec)
-        && context.may_rise_to(Level::BOUNDED)
-        && command::multiplies(spec, args)
+    is_held_by_backup || !replica.base.serves()
 }

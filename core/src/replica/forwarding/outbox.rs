@@ -31,7 +31,6 @@ use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::pubsub::channels::repeat_latest_change;
 use crate::replica::transactions::submissions::patience_with;
 use crate::resp::ArgsBuffer;
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The expected size of the first answers, in bytes.
@@ -283,7 +282,7 @@ impl Outbox {
                 place: self.place,
                 id: command,
                 write: named.map(|number| Sequence { life: context.life, number, settled }),
-                local: item.local && context.forwards_local_writes(),
+                local: item.local,
                 proto: item.proto,
                 keyspace: item.keyspace,
                 args: &item.args,
@@ -320,7 +319,7 @@ impl Outbox {
         let Some((leader, term)) = self.target.filter(|_| self.queue.is_rewound()) else {
             return true;
         };
-        let EngineConfig { timing, node, .. } = context.config;
+        let timing = &context.config.timing;
         let is_recent = |since| context.now.mono.since(since) < timing.usual_silence();
         // After a cut, the commands may only now reach their receiver.
         let receiver = self.sent_to.and_then(|node| context.peers.peer(node));
@@ -333,11 +332,7 @@ impl Outbox {
         let has_time = self.queue.deadline().is_some_and(|at| next_try < at);
         let may_answer_here = lags && (is_recent(self.aimed_at) || has_rest && has_time);
         let may_come = may_answer || may_answer_here;
-        let resend = Resend {
-            attempt: self.attempt,
-            is_same: self.sent_to == Some(leader),
-            checks_reads: leader == *node || context.ring.level() >= Level::RELEASE_0_4,
-        };
+        let resend = Resend { attempt: self.attempt, is_same: self.sent_to == Some(leader) };
         self.refuse_unrepeatable(id, resend, may_come, context)
     }
 

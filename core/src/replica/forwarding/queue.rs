@@ -28,7 +28,6 @@ use crate::ids::{Keyspace, PartitionId};
 use crate::replica::forwarding::moves_element;
 use crate::replica::read::read_order::{self, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::Level;
 use crate::time::Instant;
 
 pub(super) use repeat::Resend;
@@ -568,8 +567,7 @@ impl Queue {
         if let Some(item) = at.and_then(|at| self.items.get_mut(at)) {
             item.deadline = item.deadline.max(deadline);
             let is_flying = id < self.next && !item.done && item.attempt == attempt;
-            let may_wait = !item.writes || context.ring.level() >= Level::RELEASE_0_4;
-            if is_flying && may_wait && !item.spec.runs_script() && context.paces_replies() {
+            if is_flying && !item.spec.runs_script() && context.paces_replies() {
                 self.paced.insert(id);
             }
         }

@@ -21,7 +21,6 @@ use crate::replica::read::touched::Touched;
 use crate::replica::snapshot::backup::Holds;
 use crate::replica::transactions::participant::Participant;
 use crate::resp::Reply;
-use crate::ring::Level;
 use crate::room::Occupancy;
 use crate::store::Store;
 use crate::time::Instant;
@@ -116,10 +115,9 @@ impl Eviction {
             node,
             room: *room,
         });
-        // Earlier releases repeat a demand only once a second.
         let is_fresh = |node| {
             context.peers.rooms.is_fresh(node, context.now.mono, &context.config.timing)
-                || context.level_of(node) < Some(Level::RELEASE_0_5)
+                || context.level_of(node).is_none()
         };
         let is_up_to_date = |node| self.goes_on_for(node) || self.has_evicted(base, node, context);
         let counts = |&Demand { bytes, node, .. }: &Demand| {
@@ -328,7 +326,5 @@ const NO_IDLE_TIME: &str = "ERR An LFU maxmemory policy is selected, idle time n
 
 fn leader_wants_accesses(base: &Base, context: &Context<'_>) -> bool {
     let wants = |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
-    context.ring.level() >= Level::RELEASE_0_5
-        && context.partitioning.has(base.id)
-        && context.ring.row(base.id).nodes().any(wants)
+    context.partitioning.has(base.id) && context.ring.row(base.id).nodes().any(wants)
 }

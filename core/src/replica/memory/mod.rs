@@ -14,7 +14,7 @@ pub(super) mod expiry;
 mod large_writes;
 pub(super) mod usage;
 
-use crate::command::{self, Built, Ceiling, DraftLimits, Quota, Spec};
+use crate::command::{self, Built, DraftLimits, Quota};
 use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::ids::Index;
@@ -25,7 +25,6 @@ use crate::replica::read::changes::{index_of, version_of};
 use crate::replica::transactions::participant::Participant;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Args;
-use crate::ring::Level;
 
 /// The size of a write predicts that of the next ones for this many entries and milliseconds.
 const PREDICTS_ENTRIES: u64 = 64;
@@ -69,14 +68,11 @@ impl Memory {
         &mut self,
         base: &Base,
         participant: &Participant,
-        spec: &Spec,
         context: &mut Context<'_>,
     ) -> Option<Quota> {
         let now = context.now.mono;
         let config = context.config;
-        let level = context.ring.level();
-        let is_covered = level >= Level::RELEASE_0_4 || spec.ceiling() != Some(Ceiling::HardLimit);
-        let free = free_memory(base, context).filter(|_| is_covered)?;
+        let free = free_memory(base, context)?;
         let mut bytes = self.part_of(base, participant, free);
         let favoured = &mut context.peers.rooms.favoured;
         if favoured.is_none_or(|(id, until)| id == base.id || until <= now) {
@@ -85,7 +81,7 @@ impl Memory {
             self.favoured_until = Some(base.batch_index());
             bytes = bytes.max(free.min(config.limits.result_bytes as u64));
         }
-        Some(Quota::new(&base.store, bytes, level))
+        Some(Quota::new(&base.store, bytes))
     }
 
     /// The part of the free memory for the writes of this log. Under locks, a draft gets half.
@@ -157,7 +153,7 @@ impl Replica {
             [self.memory.part_of(&self.base, &self.participant, free), free]
         });
         let [own, shared] = [own, shared].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
-        let most = command::most_across(context.config.limits.result_bytes, context.ring.level());
+        let most = context.config.limits.result_bytes;
         DraftLimits { most, own, shared }
     }
 
@@ -199,8 +195,7 @@ impl Replica {
 fn free_memory(base: &Base, context: &Context<'_>) -> Option<u64> {
     let ring = context.ring;
     let rooms = &context.peers.rooms;
-    let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(base.id);
-    let own = rooms.storable.filter(|_| has_quotas)?;
+    let own = rooms.storable.filter(|_| ring.has(base.id))?;
     // A follower that lags will have at least the keys that are here.
     let keys = base.store.live_memory() as u64;
     let reports = context.holders_of(base.id, false).filter_map(|node| rooms.of(node));

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use crate::command::{has_audience, has_script};
 use crate::context::{Context, Request};
 use crate::ids::Term;
-use crate::ring::Level;
 use crate::store::Store;
 
 /// How many changes of its engine's audience a leader has proposed, and in which term.
@@ -31,9 +30,7 @@ impl LoggedAudience {
             Some(known) => known == audience.changes(),
             None => audience.is_empty() && !has_audience(store),
         };
-        let is_due = !is_current
-            && context.ring.level() >= Level::RELEASE_0_5
-            && has_script(write.spec, &write.args);
+        let is_due = !is_current && has_script(write.spec, &write.args);
         is_due.then(|| {
             *self = Self { term, changes: audience.changes() };
             audience.since(known)

@@ -11,7 +11,6 @@ use crate::replica::forwarding::OVERTAKEN;
 use crate::replica::read::reads::Found;
 use crate::replica::ring::closing::refusal;
 use crate::resp::Bounded;
-use crate::ring::Level;
 use crate::time::WallTime;
 
 impl Replica {
@@ -86,7 +85,7 @@ impl Replica {
     ) -> WallTime {
         let applied_stamp = self.base.applied_at();
         // Without deadlines, the time matters only for idle times in streams, and for scripts.
-        let time_matters = self.base.store.may_expire() || spec.level >= Level::STREAMS;
+        let time_matters = self.base.store.may_expire() || spec.may_read_clock();
         if !time_matters {
             return applied_stamp;
         }

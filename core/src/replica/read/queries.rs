@@ -17,7 +17,6 @@ use crate::replica::read::changes::index_of;
 use crate::replica::read::tracking::list_changes;
 use crate::replica::transactions::participant::{Asker, Participant};
 use crate::replica::{CHANGES_HOLD, Replica};
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
@@ -334,8 +333,7 @@ fn list_users(base: &Base, to: NodeId, query: &Query<'_>, context: &mut Context<
         put_users(&kept_users(&base.store), &mut bytes);
     }
     let users = (!known).then_some(bytes.as_slice());
-    let reads_term = to == context.config.node || context.ring.level() >= Level::RELEASE_0_3;
-    let term = reads_term.then(|| base.applied_term());
+    let term = Some(base.applied_term());
     let list = UserList { as_of: base.applied, term, digest, confirmed: true, users };
     let finding = Finding::Users(list);
     context.answer_query(to, &query.reply(finding));

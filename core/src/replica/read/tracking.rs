@@ -9,7 +9,6 @@ use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
 use crate::replica::base::Base;
 use crate::replica::read::changes::{index_of, version_of};
-use crate::ring::Level;
 use crate::store::{CLOSED, ChangeKind, Changes, Version};
 use crate::time::{Instant, Span};
 
@@ -121,7 +120,7 @@ pub(super) fn list_changes(
     let term = base.raft.term();
     let since = |after| keys_since(Version(after), base.store.changes());
     let keys = after.map_or(Err(Unlisted::Unknown), since);
-    let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
+    let is_flush = keys == Err(Unlisted::Flushed);
     base.store.mark_changes();
     let changed = ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
     context.answer_query(from, &query.reply(Finding::Changes(changed)));

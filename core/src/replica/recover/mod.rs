@@ -352,7 +352,7 @@ mod tests {
         entry::begin(&mut bytes, Kind::Open, Stamp(1));
         let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
         let [alone, shared] = [1, 3].map(|count| {
-            let ring = Ring::fixed(&Placement::first(&sites[..count], 1, count));
+            let ring = Ring::of_equals(&Placement::first(&sites[..count], 1, count));
             let mut restore = Restore::new(PartitionId(1), &config, &ring);
             let empty = restore.memory();
             for index in (1..=10_000).map(Index) {

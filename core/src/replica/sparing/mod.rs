@@ -9,7 +9,6 @@ use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::feed::Feeds;
 use crate::replica::read::queries::Queries;
-use crate::ring::Level;
 use crate::time::Instant;
 
 pub(super) use follower::takes;
@@ -63,7 +62,7 @@ impl Sparing {
         queries: &Queries,
         context: &Context<'_>,
     ) {
-        if context.peers.rooms.is_tight() && context.ring.level() >= Level::RELEASE_0_6 {
+        if context.peers.rooms.is_tight() {
             self.lacks_majority_since = None;
             self.awaits_disk_since = None;
             self.spare_followers(base, feeds, queries, context);

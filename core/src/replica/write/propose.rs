@@ -25,7 +25,6 @@ use crate::replica::write::backlog::Backlog;
 use crate::replica::write::step_down;
 use crate::replica::{Replica, Waiter};
 use crate::resp::{Args, Proto};
-use crate::ring::Level;
 use crate::rope::Rope;
 use crate::time::Stamp;
 
@@ -275,7 +274,7 @@ impl Replica {
         let translated =
             if is_dated { self.noting.translate(&self.base, request, context) } else { None };
         let quota = if spec.builds() {
-            self.memory.grant_quota(&self.base, &self.participant, spec, context)
+            self.memory.grant_quota(&self.base, &self.participant, context)
         } else {
             None
         };
@@ -388,7 +387,7 @@ impl Replica {
             return;
         }
         cold_path();
-        if self.base.accepts() && context.ring.level() >= Level::RELEASE_0_3 {
+        if self.base.accepts() {
             // Until it is applied, further commands repeat it, which does no harm.
             self.propose_barrier(command::encode_trace_removals, context);
         }
@@ -551,7 +550,7 @@ impl Replica {
     }
 }
 
-/// Appends a write to `op`, with its bound if the cluster has that level.
+/// Appends a write to `op`, with its bound.
 #[inline(always)]
 pub(in crate::replica) fn encode_write(
     spec: &Spec,
@@ -560,18 +559,6 @@ pub(in crate::replica) fn encode_write(
     op: &mut Vec<u8>,
     context: &Context<'_>,
 ) {
-    let ring = context.ring;
-    // The sender of new options has seen the level rise, which may not be known here yet.
-    let shows_new_options =
-        spec.has_new_options(args, ring.level()) && context.may_rise_to(Level::RELEASE_0_3);
-    let claims_idle = || ring.level() < Level::RELEASE_0_3 && command::claims_idle(args);
-    let has_risen = shows_new_options || claims_idle();
-    let spec = if has_risen { spec } else { spec.at(ring.level()) };
-    let spec = command::restoring_modules(spec, args, ring.level());
-    let multiplies_on_fixed_ring = || command::multiplies(spec, args) && ring.is_fixed();
-    if ring.level() >= Level::BOUNDED || multiplies_on_fixed_ring() {
-        command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
-    } else {
-        command::encode(spec, keyspace, args, op);
-    }
+    let spec = command::restoring_modules(spec, args, context.ring.level());
+    command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
 }

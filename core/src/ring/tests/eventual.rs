@@ -71,7 +71,6 @@ fn no_node_holds_an_eventual_partition_before_the_cluster_is_founded() {
     assert!(ring.has(id) && !ring.holds(NodeId(1), id));
     ring.apply(&Change::Reached(PartitionId::RING, Epoch(0)));
     assert!(ring.holds(NodeId(1), id));
-    assert!(Ring::fixed(&two_partitions()).with_eventual(FIRST).holds(NodeId(1), id));
 }
 
 #[test]

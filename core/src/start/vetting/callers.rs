@@ -10,9 +10,6 @@
 //! * It has only the default peers.
 //! * They [lead nowhere](lead_nowhere).
 //! * The caller's cluster has lost the founders that a founding needs: see [`super::survivors`].
-//!
-//! A founder of release 0.4 or older never gives up a lower secret. So a founder whose peers all
-//! answer also trusts one that they lack, as long as that one has no cluster.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -87,23 +84,6 @@ impl Round {
         }
         (survivors.judge(caller, reply, base) == Verdict::Survivor).then(|| caller.clone())
     }
-
-    /// Whether the founding lacks the caller, which waits for this node to take its lower secret.
-    fn lacks_founder(&self, caller: &Greeting, base: &Base) -> bool {
-        let config = &base.config;
-        let is_founding =
-            caller.is_serving && !caller.ring.is_founded() && caller.settings == config.settings;
-        let is_unknown_founder = caller.node.0 <= config.settings.founders()
-            && caller.node != config.node
-            && !base.facts.addresses.contains_key(&caller.node);
-        let is_fellow = |it: &Greeting| it.node != caller.node && base.shares_identity(it);
-        let has_fellows =
-            |it: &Answer| it.is_complete(config.address) && it.greetings().all(is_fellow);
-        is_founding
-            && is_unknown_founder
-            && self.peers.iter().all(has_fellows)
-            && caller.secret < base.claim.secret
-    }
 }
 
 impl Callers {
@@ -172,10 +152,8 @@ impl Callers {
         }
         let is_over = round.open.is_empty() && round.peers.len() == base.config.peers.len();
         if is_over {
-            let is_needed = |caller: &&Greeting| {
-                lead_nowhere(&base.config, round.peers.iter(), caller)
-                    || round.lacks_founder(caller, base)
-            };
+            let is_needed =
+                |caller: &&Greeting| lead_nowhere(&base.config, round.peers.iter(), caller);
             trusted.extend(round.callers.values().filter(is_needed).cloned());
         }
         for theirs in &trusted {

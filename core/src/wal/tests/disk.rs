@@ -20,7 +20,6 @@ pub(super) struct Disk {
     unreadable_end: Option<(FileId, u64)>,
     /// The requests in flight. A sync has its file, and how many writes it covers.
     pub(super) in_flight: Vec<(SyncToken, Option<(FileId, usize)>)>,
-    pub(super) overlaps: bool,
 }
 
 #[derive(Default)]
@@ -46,12 +45,10 @@ impl Disk {
                     file.unsynced.push((*offset as usize, bytes));
                 }
                 DiskOp::Sync { file, token } => {
-                    assert!(!self.is_busy(), "at most one sync or report is in flight");
                     let covered = self.files.get(file).expect("the file exists").unsynced.len();
                     self.in_flight.push((*token, Some((*file, covered))));
                 }
                 DiskOp::Report { token } => {
-                    assert!(!self.is_busy(), "at most one sync or report is in flight");
                     self.in_flight.push((*token, None));
                 }
                 DiskOp::Remove { file } => {
@@ -67,10 +64,6 @@ impl Disk {
             }
         }
         batch.clear();
-    }
-
-    fn is_busy(&self) -> bool {
-        !self.overlaps && !self.in_flight.is_empty()
     }
 
     /// Completes the last sync or report in flight.

@@ -9,8 +9,7 @@ use crate::wal::Durable;
 /// Entry 1 is synced, entry 2 fills the first segment, and entry 3 is in an early one. Also returns
 /// the offset of entry 2.
 fn with_an_early_segment() -> (Bench, u64) {
-    let mut disk = Disk::default();
-    disk.overlaps = true;
+    let disk = Disk::default();
     let mut bench = Bench::start_with(disk, 1_000, Fsync::Never);
     bench.entry(1, 1, 1, b"first");
     bench.settle();

@@ -169,9 +169,5 @@ fn recover(disk: &Disk, segment_bytes: u64, fsync: Fsync) -> (Recovered, Wal) {
         recovery.feed(disk.read(file)).expect("the log belongs to this node");
     }
     let sync_every = SYNC_EVERY;
-    let (recovered, mut wal) =
-        recovery.finish(Beginning { fsync, sync_every, ..Beginning::default() });
-    wal.set_overlap(disk.overlaps);
-    wal.allow_early_segments(true);
-    (recovered, wal)
+    recovery.finish(Beginning { fsync, sync_every, ..Beginning::default() })
 }

@@ -109,7 +109,6 @@ fn a_cleared_partition_begins_again_and_counts_as_damaged() {
 #[test]
 fn a_snapshot_that_was_logged_twice_outlasts_the_deletion_of_its_replica() {
     let mut bench = Bench::start(Disk::default(), 4_096);
-    bench.wal.reads.are_on = true;
     bench.entry(1, 1, 1, b"a");
     for _ in 0..2 {
         bench.snapshot(1, 1, 1, b"keys", false);

@@ -29,8 +29,7 @@ impl World {
     fn new(seed: u64, fsync: Fsync) -> Self {
         let mut chance = Chance::new(Seed::from_number(seed), 7);
         let segment_bytes = chance.between(1, 4) * chance.between(1, 2500);
-        let mut disk = Disk::default();
-        disk.overlaps = !seed.is_multiple_of(4);
+        let disk = Disk::default();
         Self {
             bench: Bench::start_with(disk, segment_bytes, fsync),
             models: (1..=PARTITIONS).map(Model::new).collect(),

@@ -86,7 +86,8 @@ fn what_is_recovered_behind_a_damaged_part_stays_at_the_next_start() {
 
 #[test]
 fn a_ring_from_a_damaged_file_stays_at_the_next_start() {
-    let mut node = Node::start_with_ring(Files::new(), false).expect("an empty disk is valid");
+    let mut node =
+        Node::start(Files::new(), &Limits::default(), false).expect("an empty disk is valid");
     assert_eq!(node.ask(&["SET", "a", "1"]), "+OK\r\n");
     // The first ring does not know the new partitions.
     node.ask(&["RING", "SET", "partitions", "2"]);
@@ -97,8 +98,9 @@ fn a_ring_from_a_damaged_file_stays_at_the_next_start() {
             *bytes.last_mut().expect("it has a footer") ^= 1;
         }
     }
-    assert!(Node::start_with_ring(files.clone(), false).is_err());
-    let node = Node::start_with_ring(files, true).expect("the ring is recovered");
-    let mut again = Node::start_with_ring(node.host.files, false).expect("the loss was accepted");
+    assert!(Node::start(files.clone(), &Limits::default(), false).is_err());
+    let node = Node::start(files, &Limits::default(), true).expect("the ring is recovered");
+    let mut again =
+        Node::start(node.host.files, &Limits::default(), false).expect("the loss was accepted");
     assert_eq!(again.keys(), 1);
 }

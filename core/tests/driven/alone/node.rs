@@ -1,10 +1,8 @@
 //! A single node that carries out all outputs at once, on a disk that never fails.
 
-use std::sync::Arc;
-
 use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::outputs::Work;
-use driftless_core::ring::{Member, Ring, Settings};
+use driftless_core::ring::Ring;
 use driftless_core::wal::WalError;
 use driftless_core::{Admission, ClientId, ClusterId, NodeId, Turn};
 
@@ -22,30 +20,11 @@ impl Node {
         limits: &Limits,
         accept_loss: bool,
     ) -> Result<Self, WalError> {
-        Self::recover(files, limits, accept_loss, false)
-    }
-
-    /// The same, with a ring that can change.
-    pub(crate) fn start_with_ring(files: Files, accept_loss: bool) -> Result<Self, WalError> {
-        Self::recover(files, &Limits::default(), accept_loss, true)
-    }
-
-    fn recover(
-        files: Files,
-        limits: &Limits,
-        accept_loss: bool,
-        has_ring: bool,
-    ) -> Result<Self, WalError> {
-        let placement = Arc::new(host::placement(1, 1, 1));
+        let first = Ring::of_equals(&host::placement(1, 1, 1));
         let limits = limits.clone();
         let config =
             EngineConfig { limits, accept_loss, ..EngineConfig::new(ClusterId(7), NodeId(1)) };
-        let mut recovery = host::recovery(config, &placement, 1, &files);
-        if has_ring {
-            let me = Member::new(NodeId(1));
-            let first = Ring::found(&placement, vec![me.clone()], Settings::default());
-            recovery = recovery.with_ring(first, me);
-        }
+        let recovery = host::recovery(config, first, 1, &files);
         let mut node = Self { host: Host::start(recovery, files, now(MS), MS)?, now: MS };
         node.turn(|turn| turn.client_opened(ClientId(0)));
         node.run(1_000);

@@ -3,10 +3,9 @@
 mod connections;
 mod observers;
 
-use std::sync::Arc;
-
 use driftless_core::command::connection::{Measured, Process};
 use driftless_core::config::EngineConfig;
+use driftless_core::ring::Ring;
 use driftless_core::{
     Admission, ClientId, ClusterId, EngineId, NodeId, Span, Turn, Work, WorkDone,
 };
@@ -28,14 +27,14 @@ struct Node {
 
 impl Node {
     fn new() -> Self {
-        let placement = Arc::new(host::placement(1, 4, 1));
+        let first = Ring::of_equals(&host::placement(1, 4, 1));
         let thread = |number: u8| {
             let config = EngineConfig {
                 engine: EngineId(number),
                 engines: 2,
                 ..EngineConfig::new(ClusterId(7), NodeId(1))
             };
-            let recovery = host::recovery(config, &placement, number.into(), &Files::new());
+            let recovery = host::recovery(config, first.clone(), number.into(), &Files::new());
             let host =
                 Host::start(recovery, Files::new(), now(1), 1).expect("an empty disk is valid");
             Thread { host, handoffs: Vec::new(), worked: Vec::new(), settings: Vec::new() }

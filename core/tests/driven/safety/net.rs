@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
+use driftless_core::ring::Ring;
 use driftless_core::{
     Admission, ClientId, ClusterId, Event, NodeId, PartitionId, ReplicaView, Role, Term, Turn,
 };
@@ -206,7 +207,8 @@ impl Node {
     fn start(at: usize, files: Files, placement: &Arc<Placement>, mono: u64) -> Self {
         let id = at as u32 + 1;
         let config = EngineConfig::new(ClusterId(7), NodeId(id));
-        let recovery = host::recovery(config, placement, u64::from(id) + mono, &files);
+        let recovery =
+            host::recovery(config, Ring::of_equals(placement), u64::from(id) + mono, &files);
         let host = Host::start(recovery, files, now(mono), mono + SYNC);
         Self { host: host.expect("the files are intact"), inbox: Vec::new(), down: false }
     }

@@ -108,7 +108,7 @@ fn writes_that_go_on_keep_no_node_from_being_caught_up() {
 #[test]
 fn disks_that_are_wiped_as_fast_as_the_verdicts_allow_lose_no_key() {
     let eventual = Three::with_eventual(4, Limits::default(), 3, KeyspaceSet(1));
-    for mut three in [Three::founded(4, 3), eventual] {
+    for mut three in [Three::new(4), eventual] {
         three.sync_takes = 5 * MS;
         (0..3).for_each(|at| await_caught_up(&mut three, at));
         three.stop(0);
@@ -126,7 +126,7 @@ fn disks_that_are_wiped_as_fast_as_the_verdicts_allow_lose_no_key() {
 
 #[test]
 fn a_cluster_that_starts_cold_is_caught_up_once_it_has_a_majority() {
-    let mut three = Three::founded(4, 3);
+    let mut three = Three::new(4);
     three.run(3 * SECOND);
     (0..3).for_each(|at| three.stop(at));
     three.start(0);

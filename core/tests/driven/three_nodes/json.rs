@@ -17,7 +17,7 @@ fn check(three: &mut Three, at: usize, story: &str) {
 #[test]
 fn several_documents_change_together_or_not_at_all() {
     for partitions in [1, 16] {
-        let mut three = Three::founded(partitions, 3);
+        let mut three = Three::new(partitions);
         three.run(5_000 * MS);
         check(
             &mut three,

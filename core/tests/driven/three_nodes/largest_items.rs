@@ -162,7 +162,7 @@ fn commands_without_permits_arrive_side_by_side_far_below_the_largest_size() {
 
 #[test]
 fn large_writes_that_have_waited_for_a_lock_enter_the_log_one_at_a_time() {
-    let mut three = limited(Three::founded(2, 3));
+    let mut three = limited(Three::new(2));
     three.sync_takes = 100 * MS;
     three.turn(0, |turn| turn.client_opened(ClientId(1)));
     for words in [&["MULTI"][..], &["INCR", "a"], &["INCR", "b"], &["EXEC"]] {

@@ -234,7 +234,7 @@ fn a_refusal_ends_its_attempt_even_if_its_command_is_done() {
 
 #[test]
 fn with_clients_at_all_nodes_no_leader_moves_in_an_hour() {
-    let mut three = Three::founded(1, 3);
+    let mut three = Three::new(1);
     three.run(20 * SECOND);
     let before = terms(&three);
     // Each node in turn sends two thirds of the commands, for five minutes.

@@ -142,7 +142,7 @@ fn copied(three: &Three, at: usize) -> u64 {
 
 #[test]
 fn a_resharding_has_many_imports_on_their_way() {
-    let mut three = Three::founded(1, 3);
+    let mut three = Three::new(1);
     let leader = spread(&mut three);
     fill_large(&mut three, leader);
     three.command(leader, &["RING", "SET", "partitions", "2"]);
@@ -156,7 +156,7 @@ fn a_resharding_has_many_imports_on_their_way() {
 #[test]
 fn a_flush_reaches_the_new_partitions_in_few_round_trips() {
     const KEYS: u64 = 60_000;
-    let mut three = Three::founded(1, 3);
+    let mut three = Three::new(1);
     let leader = spread(&mut three);
     fill(&mut three, leader, "key", KEYS as usize, &["v"]);
     three.command(leader, &["RING", "SET", "partitions", "2"]);

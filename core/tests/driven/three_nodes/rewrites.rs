@@ -10,7 +10,7 @@ const PARTITION: PartitionId = PartitionId(1);
 
 #[test]
 fn a_rewritten_follower_keeps_its_vote_and_the_entries_that_it_has_acknowledged() {
-    let mut three = Three::founded(1, 3);
+    let mut three = Three::new(1);
     let leader = settled_leader(&mut three);
     let follower = (leader + 1) % 3;
     let absent = (leader + 2) % 3;

@@ -8,7 +8,7 @@ use driftless_core::budget::Budget;
 use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::engine::describe_frames;
 use driftless_core::placement::{KeyspaceSet, Placement};
-use driftless_core::ring::{Level, Member, Ring, Settings};
+use driftless_core::ring::{Level, Ring};
 use driftless_core::{Admission, ClientId, ClusterId, NodeId, Now, Turn, WallTime, Work};
 
 use crate::host::{self, Host, offer};
@@ -78,46 +78,29 @@ impl Three {
         factor: usize,
         eventual: KeyspaceSet,
     ) -> Self {
-        Self::with_ring(factor.max(3), partitions, limits, factor, |it| {
-            Ring::fixed(it).with_eventual(eventual)
-        })
+        Self::found(factor.max(3), partitions, limits, factor, eventual)
     }
 
-    /// Starts a cluster whose ring can change, and which has a partition 0.
-    pub(crate) fn founded(partitions: u32, factor: usize) -> Self {
-        Self::with_founders(factor.max(3), partitions, Limits::default(), factor)
-    }
-
-    /// The same with `count` nodes.
+    /// Starts a cluster of `count` nodes.
     pub(crate) fn with_founders(
         count: usize,
         partitions: u32,
         limits: Limits,
         factor: usize,
     ) -> Self {
-        let mut three = Self::with_ring(count, partitions, limits, factor, |placement| {
-            let founders = placement.nodes().iter().copied().map(Member::new).collect();
-            Ring::found(
-                placement,
-                founders,
-                Settings { factor: Some(factor), ..Settings::default() },
-            )
-        });
-        let levels: Vec<_> = three.ring.nodes().map(|node| (node, Level::SPOKEN)).collect();
-        (0..levels.len()).for_each(|at| three.turn(at, |turn| turn.levels(&levels)));
-        three
+        Self::found(count, partitions, limits, factor, KeyspaceSet(0))
     }
 
-    fn with_ring(
+    fn found(
         count: usize,
         partitions: u32,
         limits: Limits,
         factor: usize,
-        ring: impl FnOnce(&Placement) -> Ring,
+        eventual: KeyspaceSet,
     ) -> Self {
         let placement = host::placement(count, partitions, factor).with_whole(KeyspaceSet(!1));
         let placement = Arc::new(placement);
-        let ring = ring(&placement);
+        let ring = Ring::of_equals(&placement).with_eventual(eventual);
         let mut three = Self {
             now: 1,
             nodes: Vec::new(),
@@ -131,10 +114,17 @@ impl Three {
         };
         three.nodes = (0..count).map(|at| three.recover(at, Files::new(), 0)).collect();
         three.now = MS;
-        for at in 0..count {
-            three.turn(at, |turn| turn.client_opened(ClientId(0)));
-        }
+        (0..count).for_each(|at| three.open(at));
         three
+    }
+
+    /// Gives a node that has started its client, and the news of gossip.
+    fn open(&mut self, at: usize) {
+        let levels: Vec<_> = self.ring.nodes().map(|node| (node, Level::SPOKEN)).collect();
+        self.turn(at, |turn| {
+            turn.levels(&levels);
+            turn.client_opened(ClientId(0));
+        });
     }
 
     /// Kills the process of a node. Its files stay.
@@ -147,7 +137,7 @@ impl Three {
         let files = std::mem::take(&mut self.nodes[at].files);
         let wall_ahead = self.nodes[at].wall_ahead;
         self.nodes[at] = self.recover(at, files, wall_ahead);
-        self.turn(at, |turn| turn.client_opened(ClientId(0)));
+        self.open(at);
     }
 
     /// Restarts a node from an earlier copy of its files.
@@ -306,8 +296,7 @@ impl Three {
         let mut config = EngineConfig::new(ClusterId(7), id);
         config.limits = self.limits.clone();
         config.budget = self.budget;
-        let recovery = host::recovery(config, &self.placement, id.0.into(), &files)
-            .with_ring(self.ring.clone(), Member::new(id));
+        let recovery = host::recovery(config, self.ring.clone(), id.0.into(), &files);
         let host = Host::start(recovery, files, now(self.now, wall_ahead), self.now);
         let mut host = host.expect("the files are intact");
         // Tests look at the events of turns.

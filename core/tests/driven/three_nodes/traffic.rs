@@ -1,5 +1,7 @@
 //! What a command across partitions sends between nodes.
 
+use driftless_core::config::Limits;
+
 use driftless_core::NodeId;
 
 use crate::three_nodes::order::led_by;
@@ -7,7 +9,7 @@ use crate::three_nodes::three::{MS, Three};
 
 #[test]
 fn lmove_from_a_million_elements_sends_under_4_kb_between_two_nodes() {
-    let mut three = Three::founded(3, 1);
+    let mut three = Three::with_factor(3, Limits::default(), 1);
     three.run(3_000 * MS);
     let long = &led_by(&three, 1, "long");
     let short = &led_by(&three, 2, "short");

@@ -51,7 +51,8 @@ impl fmt::Debug for Scratch {
 
 impl Scratch {
     pub(super) fn new(dir: &Path) -> Self {
-        let files = Nameless { dir: dir.to_owned(), files: BTreeMap::new(), level: Level::FIRST };
+        let files =
+            Nameless { dir: dir.to_owned(), files: BTreeMap::new(), level: Level::default() };
         Self(Arc::new(Mutex::new(State::Nameless(files))))
     }
 
@@ -144,7 +145,7 @@ impl Nameless {
 
 impl Disks for Scratch {
     fn peek(&mut self) -> Result<Found, NodeError> {
-        Ok(Found { instance: 1, used: false })
+        Ok(Found { instance: 1, used: false, has_risen: false })
     }
 
     fn claim(&mut self) -> Result<(), NodeError> {

@@ -46,7 +46,7 @@ pub(super) async fn of_cluster(
 ) -> Result<Json<Value>, Problem> {
     Right::LASTSAVE.check(&sessions, &headers).await?;
     let Gathered::<NodeBackups> { mut reports, missing } =
-        peers::gather(&context, &headers, "/stats/backups").await;
+        peers::gather(&context, "/stats/backups").await;
     reports.insert(0, own(&context));
     Ok(Json(json!({"nodes": reports, "missing": missing})))
 }

@@ -1,7 +1,7 @@
 //! The nodes that are not caught up, for `GET /stats` and `GET /status`.
 //!
-//! Each node judges itself, and its leaders know its progress. A node of an older release, or one
-//! without an HTTP port, gives no verdict. Then the leaders' reports stand in for it.
+//! Each node judges itself, and its leaders know its progress. A node without an HTTP port gives
+//! no verdict. Then the leaders' reports stand in for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -75,7 +75,7 @@ async fn of_cluster(
 ) -> Result<Json<Value>, Problem> {
     Right::CLIENT_LIST.check(&sessions, &headers).await?;
     let Gathered::<Summary> { mut reports, mut missing } =
-        peers::gather(&context, &headers, "/stats/clients").await;
+        peers::gather(&context, "/stats/clients").await;
     match census.summary(&context).await {
         Ok(own) => reports.push(own),
         Err(_) => missing.push(cluster::name(context.node)),

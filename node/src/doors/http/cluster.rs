@@ -222,7 +222,7 @@ pub(super) async fn stats(
 ) -> Json<Value> {
     context.local_clients.refresh_status().await;
     let mut stats = own_stats(&context);
-    // Older members pass all statistics on to their clients. They sign no time for this path.
+    // A member that passes all statistics on to its client signs no time.
     if peers::is_signed_lately(&context, &uri, &headers) {
         drift::add_fingerprints(&context, &mut stats);
     }

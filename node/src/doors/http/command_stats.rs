@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::HeaderMap;
 use driftless_core::latency::BUCKETS;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -39,9 +38,9 @@ pub(super) async fn command_stats(
     Ok(Json(of_node(&context).await?))
 }
 
-/// The statistics of each node that answers, by its name. `headers` are those of the client.
-pub(super) async fn of_cluster(context: &Context, headers: &HeaderMap) -> Map<String, Value> {
-    let mut all = peers::get_all(context, headers, "/stats/commands").await;
+/// The statistics of each node that answers, by its name.
+pub(super) async fn of_cluster(context: &Context) -> Map<String, Value> {
+    let mut all = peers::get_all(context, "/stats/commands").await;
     all.insert(context.node, of_node(context).await.ok().map(|own| json!(own)));
     all.into_iter().filter_map(|(node, stats)| Some((cluster::name(node), stats?))).collect()
 }

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::HeaderMap;
 use driftless_core::NodeId;
 use driftless_core::ring::{NodeRole, Ring};
 use serde::de::DeserializeOwned;
@@ -53,13 +52,9 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Asks this node, and those others that are up and `wanted`. `headers` are the client's.
-    pub(super) async fn take(
-        context: &Context,
-        headers: &HeaderMap,
-        wanted: impl Fn(NodeId) -> bool,
-    ) -> Self {
-        let mut stats = peers::get_some(context, headers, &peers::dated("/stats"), wanted).await;
+    /// Asks this node, and those others that are up and `wanted`.
+    pub(super) async fn take(context: &Context, wanted: impl Fn(NodeId) -> bool) -> Self {
+        let mut stats = peers::get_some(context, &peers::dated("/stats"), wanted).await;
         let mut own = cluster::own_stats(context);
         add_fingerprints(context, &mut own);
         stats.insert(context.node, Some(own));
@@ -113,7 +108,7 @@ pub(in crate::doors) async fn watch(context: Arc<Context>) {
     loop {
         sleep(pause).await;
         let next = next_node(&context);
-        let survey = Survey::take(&context, &HeaderMap::new(), |node| Some(node) == next).await;
+        let survey = Survey::take(&context, |node| Some(node) == next).await;
         let differing = survey.differences.iter().map(|it| it.setting).collect();
         context.status.drift.set_differing(differing);
         let has_answer = survey.stats.values().flatten().count() > 1;
@@ -138,7 +133,7 @@ fn is_gateway(ring: &Ring, node: NodeId) -> bool {
     ring.member(node).is_some_and(|(member, _)| member.role == NodeRole::Gateway)
 }
 
-/// A field of the statistics. Older releases lack some.
+/// A field of the statistics.
 fn read<T: DeserializeOwned>(field: Option<&Value>) -> Option<T> {
     T::deserialize(field?).ok()
 }

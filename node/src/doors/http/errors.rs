@@ -59,7 +59,7 @@ pub(super) async fn of_cluster(
 ) -> Result<Json<Value>, Problem> {
     Right::SLOWLOG_GET.check(&sessions, &headers).await?;
     let Gathered::<Vec<ErrorKind>> { mut reports, missing } =
-        peers::gather(&context, &headers, "/stats/errors").await;
+        peers::gather(&context, "/stats/errors").await;
     reports.push(own(&context).await);
     Ok(Json(json!({"errors": merged(reports.concat()), "missing": missing})))
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use axum::http::HeaderMap;
 use serde::{Deserialize, Serialize};
 
 use super::cluster;
@@ -56,13 +55,9 @@ fn of_node(context: &Context, after: u64) -> Vec<NodeSample> {
     context.samples_after(after).into_iter().map(complete).collect()
 }
 
-/// The samples of the cluster that ended after `after`. `headers` are those of the client.
-pub(super) async fn of_cluster(
-    context: &Context,
-    headers: &HeaderMap,
-    after: u64,
-) -> Vec<ClusterSample> {
-    let others = peers::get_all(context, headers, &format!("/history?after={after}")).await;
+/// The samples of the cluster that ended after `after`.
+pub(super) async fn of_cluster(context: &Context, after: u64) -> Vec<ClusterSample> {
+    let others = peers::get_all(context, &format!("/history?after={after}")).await;
     let others = others
         .into_iter()
         .filter_map(|(node, samples)| Some((node, serde_json::from_value(samples?).ok()?)));

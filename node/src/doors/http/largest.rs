@@ -21,7 +21,7 @@ use super::{key, keyspace};
 use crate::answer::Answer;
 use crate::doors::context::Context;
 use crate::doors::session::Sessions;
-use crate::local_client::{CommandError, Session, starts_with, unexpected};
+use crate::local_client::{CommandError, Session, unexpected};
 use tally::Tally;
 
 /// Default number of keys that a sample visits.
@@ -141,9 +141,6 @@ impl<'a> Sampler<'a> {
         let parts = match self.session.run_uncounted(&command).await {
             Ok(Answer::Array(parts)) => parts,
             Ok(other) => return Err(unexpected(&other)),
-            Err(CommandError::Invalid(why)) if why == "ERR syntax error" => {
-                return self.step_at_old_node(cursor, count).await;
-            }
             Err(error) => return Err(error),
         };
         let [Answer::Integer(next), Answer::Integer(gaps), Answer::Array(keys)] = &parts[..] else {
@@ -161,22 +158,6 @@ impl<'a> Sampler<'a> {
             self.measure(&keys).await?;
         }
         Ok(next.cast_unsigned())
-    }
-
-    /// A node of release 0.4 draws no sample. So its next keys stand for the rest of the partition.
-    async fn step_at_old_node(&mut self, cursor: u64, count: u64) -> Result<u64, CommandError> {
-        let pattern = starts_with(self.prefix);
-        let count = count.min(KEYS);
-        let (next, names) = self.session.scan(Counting::Uncounted, cursor, &pattern, count).await?;
-        let rest = PLACES - cursor % PLACES;
-        let visited = (next % PLACES).saturating_sub(cursor % PLACES);
-        let weight = (rest + visited / 2).checked_div(visited).unwrap_or(1);
-        self.has_gaps |= visited > 0;
-        for names in names.chunks(STEP) {
-            let keys: Vec<_> = names.iter().map(|name| Drawn { name, weight }).collect();
-            self.measure(&keys).await?;
-        }
-        Ok(0)
     }
 
     async fn measure(&mut self, keys: &[Drawn<'_>]) -> Result<(), CommandError> {

@@ -18,7 +18,6 @@ use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::hang_up::HangUp;
 use crate::doors::session::Sessions;
-use crate::local_client::CommandError;
 
 /// Time between two events.
 const EVERY: Duration = Duration::from_secs(1);
@@ -42,7 +41,6 @@ pub(super) async fn live(
         headers,
         last_event: 0,
         last_sample: 0,
-        sees_slow_log: true,
         sees_info: true,
     };
     let messages = stream::unfold((subscriber, true), |(mut subscriber, first)| async move {
@@ -72,8 +70,6 @@ struct Subscriber {
     last_event: u64,
     /// End of the last sample that was sent.
     last_sample: u64,
-    /// False once the client was denied SLOWLOG, so that ACL LOG gets one entry only.
-    sees_slow_log: bool,
     /// The same for INFO, whose hits and evictions the page shows.
     sees_info: bool,
 }
@@ -81,7 +77,7 @@ struct Subscriber {
 impl Subscriber {
     /// The next message: the state of the cluster, with new events and samples.
     async fn state(&mut self) -> Value {
-        let (mut state, report) = status::gather(&self.context, &self.headers).await;
+        let (mut state, report) = status::gather(&self.context).await;
         let nodes = state["nodes"].as_array().map_or(&[][..], Vec::as_slice);
         let flushes = undo::recent(&self.context, nodes, &report.flushes);
         state["undo"] = json!(flushes);
@@ -95,12 +91,10 @@ impl Subscriber {
         let ended = (clock::wall().0 - SETTLED) / SPAN * SPAN;
         let mut samples = Vec::new();
         if ended > self.last_sample {
-            samples = history::of_cluster(&self.context, &self.headers, self.last_sample).await;
+            samples = history::of_cluster(&self.context, self.last_sample).await;
             samples.retain(|sample| sample.work.at <= ended);
             self.last_sample = ended;
-            state["commands"] =
-                command_stats::of_cluster(&self.context, &self.headers).await.into();
-            state["slow_log"] = self.slow_log().await.into();
+            state["commands"] = command_stats::of_cluster(&self.context).await.into();
             self.check_info().await;
         }
         state["sees_info"] = self.sees_info.into();
@@ -113,15 +107,5 @@ impl Subscriber {
             let checked = Right::INFO.check(&self.sessions, &self.headers).await;
             self.sees_info = !checked.is_err_and(|problem| problem.is_forbidden());
         }
-    }
-
-    /// The newest entries of this node's slow log, if the client may read them. A page of release
-    /// 0.6.0 that stays open during an upgrade shows these.
-    async fn slow_log(&mut self) -> Option<Value> {
-        self.sees_slow_log.then_some(())?;
-        let mut session = self.sessions.session(&self.headers).await.ok()?;
-        let entries = session.run_uncounted(&["SLOWLOG", "GET", "10"]).await;
-        self.sees_slow_log = !matches!(entries, Err(CommandError::Forbidden(_)));
-        Some(entries.ok()?.to_json())
     }
 }

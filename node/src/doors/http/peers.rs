@@ -13,7 +13,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Uri, header};
+use axum::http::{HeaderMap, Request, StatusCode, Uri, header};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -59,7 +59,7 @@ impl FromRequestParts<Arc<Context>> for MemberOrClient {
 /// The reports of the other nodes.
 pub(super) struct Gathered<Report> {
     pub(super) reports: Vec<Report>,
-    /// The names of the nodes that gave none, such as those of older releases.
+    /// The names of the nodes that gave none.
     pub(super) missing: Vec<String>,
 }
 
@@ -84,10 +84,9 @@ pub(super) fn dated(path: &str) -> String {
 /// Asks all other nodes for a report that quotes users. The caller has checked the client's rights.
 pub(super) async fn gather<Report: DeserializeOwned>(
     context: &Context,
-    headers: &HeaderMap,
     path: &str,
 ) -> Gathered<Report> {
-    let mut answers = get_all(context, headers, &dated(path)).await;
+    let mut answers = get_all(context, &dated(path)).await;
     let mut gathered = Gathered { reports: Vec::new(), missing: Vec::new() };
     for node in context.status.members().into_keys().filter(|node| *node != context.node) {
         match answers.remove(&node).flatten().and_then(|it| serde_json::from_value(it).ok()) {
@@ -98,19 +97,14 @@ pub(super) async fn gather<Report: DeserializeOwned>(
     gathered
 }
 
-/// Sends `GET path` to all other nodes that are up. `headers` are those of the client.
-pub(super) async fn get_all(
-    context: &Context,
-    headers: &HeaderMap,
-    path: &str,
-) -> BTreeMap<NodeId, Option<Value>> {
-    get_some(context, headers, path, |_| true).await
+/// Sends `GET path` to all other nodes that are up.
+pub(super) async fn get_all(context: &Context, path: &str) -> BTreeMap<NodeId, Option<Value>> {
+    get_some(context, path, |_| true).await
 }
 
 /// The same for those of them that are `wanted`.
 pub(super) async fn get_some(
     context: &Context,
-    headers: &HeaderMap,
     path: &str,
     wanted: impl Fn(NodeId) -> bool,
 ) -> BTreeMap<NodeId, Option<Value>> {
@@ -121,28 +115,22 @@ pub(super) async fn get_some(
     });
     let asked = others.map(|(node, member)| {
         let address = (member.address.ip(), member.ports.http).into();
-        let login = headers.get(header::AUTHORIZATION).cloned();
-        async move { (*node, get(context, (*node, address), path, login).await) }
+        async move { (*node, get(context, (*node, address), path).await) }
     });
     join_all(asked).await.into_iter().collect()
 }
 
 /// Sends `GET path` to the HTTP door of a node. Returns `None` if it does not answer in time.
-/// `login` is that of the client that caused the request.
+
 async fn get(
     context: &Context,
     (node, address): (NodeId, SocketAddr),
     path: &str,
-    login: Option<HeaderValue>,
 ) -> Option<Value> {
     let signature = BASE64_STANDARD.encode(context.links.guard().sign_report(node, path));
     let mut request = Request::get(path).header(header::HOST, address.to_string());
     request = request.header(SIGNATURE, signature);
-    // Nodes of release 0.1 need the login. They get it only if a certificate proves them.
     let has_tls = has_tls(context, node);
-    if let Some(login) = login.filter(|_| has_tls && context.tls.doors()) {
-        request = request.header(header::AUTHORIZATION, login);
-    }
     let request = request.body(Body::empty()).ok()?;
     let timeout = context.settings.own.election_timeout_ms.clamp(TIMEOUT_MS.0, TIMEOUT_MS.1);
     let asked = ask(&context.tls, address, has_tls, request);

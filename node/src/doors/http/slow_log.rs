@@ -55,7 +55,7 @@ pub(super) async fn of_cluster(
 ) -> Result<Json<Value>, Problem> {
     Right::SLOWLOG_GET.check(&sessions, &headers).await?;
     let Gathered::<Vec<SlowCommand>> { mut reports, mut missing } =
-        peers::gather(&context, &headers, "/stats/slow-log").await;
+        peers::gather(&context, "/stats/slow-log").await;
     match own(&context).await {
         Ok(own) => reports.push(own),
         Err(_) => missing.push(cluster::name(context.node)),

@@ -29,7 +29,7 @@ pub(super) async fn status(
     headers: HeaderMap,
 ) -> Result<Json<Report>, Problem> {
     match allowed {
-        Ok(Authenticated) => Ok(Json(gather(&context, &headers).await.1)),
+        Ok(Authenticated) => Ok(Json(gather(&context).await.1)),
         Err(problem) => Err(explain(&context, &headers, problem).await),
     }
 }
@@ -47,18 +47,17 @@ pub(super) async fn explain(context: &Context, headers: &HeaderMap, refusal: Pro
         let missing = context.status.replication().problem();
         return refusal.with_problems(own.into_iter().chain(missing).collect());
     }
-    let (state, _) = gather(context, &HeaderMap::new()).await;
+    let (state, _) = gather(context).await;
     let causes = state["outage"].as_array().into_iter().flatten().filter_map(Value::as_str);
     refusal.with_problems(own.into_iter().chain(causes.map(str::to_owned)).collect())
 }
 
-/// Collects the statistics of all nodes, and the partitions, and judges them. `headers` are those
-/// of the client.
-pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Report) {
+/// Collects the statistics of all nodes, and the partitions, and judges them.
+pub(super) async fn gather(context: &Context) -> (Value, Report) {
     context.local_clients.refresh_status().await;
     let status = &context.status;
     let members = status.members();
-    let survey = Survey::take(context, headers, |_| true);
+    let survey = Survey::take(context, |_| true);
     let (survey, cut_off) = join(survey, cut_off::diagnoses(context, &members)).await;
     let drift_notes = survey.notes(context).await;
     let stats = survey.stats;

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use driftless_core::NodeId;
+use driftless_core::ring::Level;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
 use super::{Greeting, Guard, has_hung_up, veiled};
@@ -40,10 +42,9 @@ impl Guard {
         &self,
         tls: &Tls,
         (address, to): (SocketAddr, Option<NodeId>),
-        mut ours: Hello,
+        ours: Hello,
         limit: Duration,
     ) -> Outcome {
-        versions::mark(&mut ours);
         let hides = self.hides();
         let call = Call {
             guard: self,
@@ -55,7 +56,12 @@ impl Guard {
             hides,
             shows_certificate: false,
         };
-        let outcome = Box::pin(call.try_all()).await;
+        let mut outcome = Box::pin(call.try_all()).await;
+        // The dialer of an engine takes a hang-up for a crash, and must not wait.
+        let may_be_old = ours.engine.is_none() && outcome.as_ref().is_err_and(has_hung_up);
+        if may_be_old && Box::pin(call.meets_old_release()).await {
+            outcome = Err(HelloError::TooOld);
+        }
         let (stream, mut theirs) =
             outcome.inspect_err(|error| versions::log_error(address.ip(), error))?;
         // A member that only asks is held like a new node. No engine connects by such a question.
@@ -91,15 +97,10 @@ impl Call<'_> {
     /// Proves the secrets of the settings, and then nothing unless this node demands proofs.
     async fn with_settings(self) -> Outcome {
         let demands = self.guard.demands();
-        let mut hang_up = None;
         for proof in self.guard.settings() {
             let key = self.guard.key(proof).expect("each setting has a key");
             match self.prove(proof, key, None).await {
                 Err(HelloError::Unproven) => (),
-                Err(error) if !demands && has_hung_up(&error) => {
-                    hang_up = Some(error);
-                    break;
-                }
                 outcome => return outcome,
             }
         }
@@ -112,11 +113,7 @@ impl Call<'_> {
             let theirs = Hello::receive(&mut stream).await?;
             Ok((stream, self.guard.unproven(theirs)))
         };
-        match (self.in_time(exchange).await, hang_up) {
-            // That node knows proofs, so something else has dropped the one with the secret.
-            (Err(HelloError::Unproven), Some(error)) => Err(error),
-            (outcome, _) => outcome,
-        }
+        self.in_time(exchange).await
     }
 
     async fn with_directory(self) -> Outcome {
@@ -158,6 +155,31 @@ impl Call<'_> {
             HelloError::Io(it) if it.kind() != io::ErrorKind::TimedOut => HelloError::Unproven,
             other => other,
         })
+    }
+
+    /// Whether the other side hangs up only because this node names its level. No `Hello` tells
+    /// which levels its sender speaks, but each release hangs up on one that it does not know.
+    async fn meets_old_release(self) -> bool {
+        // The last call rules out a node that has just finished its start.
+        for (level, is_answered) in [(Level::FIRST, true), (Level::LOWEST, false)] {
+            if self.answers(versions::question(self.ours, level)).await.ok() != Some(is_answered) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Whether a question gets any reply, be it a refusal.
+    async fn answers(self, question: Hello) -> Result<bool, HelloError> {
+        let outcome = self.in_time(async {
+            let mut stream = self.connect().await?;
+            question.send(&mut stream).await?;
+            Ok(stream.read_u8().await?)
+        });
+        match outcome.await {
+            Err(error) if has_hung_up(&error) => Ok(false),
+            outcome => outcome.map(|_| true),
+        }
     }
 
     async fn prove(self, proof: Proof, key: &Key, digest: Option<String>) -> Outcome {

@@ -107,7 +107,7 @@ pub(crate) enum Seen {
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 25] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 26] = {
     use Seen::{
         AnyOutage, ClientsCrowded, DiskAwaited, EarlierOutage, ForwardLost, FullQueue, Idle,
         IndexLoad, KindChange, LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica,
@@ -130,6 +130,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 25] = {
         ("TRYAGAIN The ring cannot raise", &[&[RingOutage]]),
         ("TRYAGAIN The ring cannot record", &[&[RingOutage]]),
         ("still being founded", &[&[RingOutage], &[RingUnsaved]]),
+        ("has yet to upgrade its data", &[&[RingOutage], &[RingUnsaved]]),
         ("TRYAGAIN", &[&[LongWait, Outage]]),
         (
             "CLUSTERDOWN No replica",

@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 
 use driftless_core::engine::{part_of_batch, stamp_of};
-use driftless_core::ring::Level;
 use driftless_core::{Engine, Index, NodeId, Now, PartitionId, ReplicaView, Role, Term, WallTime};
 
 use super::ttl_bounds::{NAME, ROUNDING_MS, SLEW_PPM};
@@ -79,7 +78,7 @@ impl LogPace {
         // Nothing comes between the parts of a large batch.
         let part = view.entry(index).and_then(|it| part_of_batch(it.1));
         let may_append = view.serves && part.is_none();
-        let notes = is_calm && may_append && ring.level() >= Level::RELEASE_0_3;
+        let notes = is_calm && may_append;
         let offset = match previous.filter(|it| it.index <= view.applied) {
             Some(applied) if notes && deadline.is_some() => applied.check_offset(view, now),
             Some(_) | None => Ok(()),

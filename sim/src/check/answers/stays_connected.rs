@@ -25,7 +25,6 @@ const OUTAGE: Time = 300 * MS;
 #[derive(Debug, Default)]
 pub(crate) struct StaysConnected {
     clients: BTreeMap<usize, Asked>,
-    has_flushed: bool,
     has_tracked: bool,
     /// By node: when `CLIENT KILL` last had a victim.
     killed_at: BTreeMap<usize, Time>,
@@ -86,8 +85,6 @@ pub(crate) struct Surroundings {
     pub(crate) is_leader_crowded: bool,
     /// The client waits in a blocking command.
     pub(crate) is_blocked: bool,
-    /// Before release 0.3.0, a leader cannot tell a flush from a gap in its changes.
-    pub(crate) announces_flushes: bool,
 }
 
 impl StaysConnected {
@@ -97,7 +94,6 @@ impl StaysConnected {
         let asked = self.clients.entry(client).or_default();
         match spec.name {
             "quit" => asked.end = true,
-            "flushall" | "flushdb" | "swapdb" => self.has_flushed = true,
             "auth" | "hello" => asked.logins.push_back(user_in(words)),
             "client|tracking" => {
                 self.has_tracked = true;
@@ -233,7 +229,6 @@ impl StaysConnected {
             || self.idle_limit.is_some_and(|limit| limit <= around.idle)
             || asked.messages && (around.is_disturbed || around.has_stranded_events)
             || asked.broadcast && (around.is_disturbed || around.lacks_majority)
-            || asked.broadcast && self.has_flushed && !around.announces_flushes
             || asked.is_target && around.has_missed_node
             || self.may_miss_changes(now, client)
             || Excuse::LoginMayBeRevoked.count_if(asked.is_revoked)

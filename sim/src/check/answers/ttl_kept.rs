@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use driftless_core::ids::KEYSPACES;
-use driftless_core::ring::{Level, Phase, Reshard, Ring};
+use driftless_core::ring::{Phase, Reshard, Ring};
 use driftless_core::{Index, Keyspace, NodeId, PartitionId, ReplicaView, Term};
 
 use crate::check::as_modelled::item_of;
@@ -18,7 +18,6 @@ use crate::check::cluster_view::Violations;
 use crate::check::model::database::{LATEST, Place};
 use crate::check::model::log_clocks::{LogClock, LogClocks};
 use crate::check::observe::Moment;
-use crate::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "TtlKept";
@@ -42,8 +41,6 @@ pub(crate) struct TtlKept {
 struct Seal {
     reshard: Reshard,
     at: Moment,
-    /// Whether the cluster has the level at which times are translated.
-    translates: bool,
     /// The old partitions as they were sealed, and the new ones as they are.
     sides: BTreeMap<PartitionId, Side>,
 }
@@ -65,9 +62,8 @@ impl TtlKept {
         self.began = ring.reshard().map(|_| self.began.unwrap_or(at));
         let sealing = ring.reshard().filter(|it| it.phase == Phase::Sealing);
         if self.seal.as_ref().map(|it| &it.reshard) != sealing {
-            let translates = ring.level() >= Level::RELEASE_0_4;
             let sides = BTreeMap::new();
-            self.seal = sealing.map(|&reshard| Seal { reshard, at, translates, sides });
+            self.seal = sealing.map(|&reshard| Seal { reshard, at, sides });
         }
     }
 
@@ -95,7 +91,7 @@ impl TtlKept {
 
     /// The new partitions take over. `ppm` is the largest error of a clock.
     pub(crate) fn switches(&mut self, ppm: u64, found: &mut Violations) {
-        let Some(Seal { reshard, at, translates, sides }) = self.seal.take() else { return };
+        let Some(Seal { reshard, at, sides }) = self.seal.take() else { return };
         let now = found.at;
         let since = |earlier: Moment| (now.0 - earlier.0) / 1_000_000;
         let drift = since(self.began.unwrap_or(at)) * DRIFTS * (SLEW_PPM + ppm) / 1_000_000;
@@ -110,8 +106,7 @@ impl TtlKept {
                 let Some((to, after)) = moved else { continue };
                 let gain = (after - to.clock.ahead) - (before - from.clock.ahead);
                 let has_more_left = after - to.now > before - from.now + drift.cast_signed();
-                let is_off = gain.unsigned_abs() > allowed
-                    && !Excuse::LogTimeJumped.count_if(!translates && after == before);
+                let is_off = gain.unsigned_abs() > allowed;
                 most_lost = most_lost.max(-gain);
                 if is_off || has_more_left {
                     let key = name.0.1.escape_ascii();

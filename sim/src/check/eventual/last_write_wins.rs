@@ -100,9 +100,6 @@ fn excuse_if_displaced(partition: &Partition, value: &Written, floor: &Written) 
     if !rivals().any(|other| other.displaces(floor)) {
         return None;
     }
-    if Some(floor.at) <= partition.older_until {
-        return Some(Excuse::FloorBeforeUpgrade);
-    }
     // The tombstone that takes the place of a string is one tick below it (R20).
     let is_heir = |it: &Written| {
         it.record.content == RecordContent::Tombstone && it.record.time.0 + 1 == floor.record.time.0

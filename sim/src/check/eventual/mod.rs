@@ -43,7 +43,6 @@ use std::collections::BTreeMap;
 use driftless_core::crdt::BatchView;
 use driftless_core::dots::Dot;
 use driftless_core::placement::{KeyspaceSet, Partitioning};
-use driftless_core::ring::Level;
 use driftless_core::store::Store;
 use driftless_core::{Engine, Event, Key, NodeId, Outputs, PartitionId, WallTime};
 
@@ -133,9 +132,6 @@ impl EventualCheckers {
             }
         }
         for view in engine.eventual_views() {
-            if engine.ring().level() < Level::RELEASE_0_4 {
-                self.partition(view.partition).older_until = Some(at);
-            }
             let before = self.partitions[&view.partition].replica(node).now();
             self.look(view.partition, node, Observed::of(&view, engine.ring(), before, at));
         }

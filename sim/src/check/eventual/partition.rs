@@ -31,8 +31,6 @@ pub(super) struct Partition {
     pub(super) backdated: BTreeSet<Dot>,
     /// The keys that some replica has evicted.
     pub(super) evicted: BTreeSet<Place>,
-    /// The last turn of a replica whose ring was below the level of R20 and R21.
-    pub(super) older_until: Option<Moment>,
 }
 
 impl Partition {
@@ -48,7 +46,6 @@ impl Partition {
             sweeps: Sweeps::default(),
             backdated: BTreeSet::new(),
             evicted: BTreeSet::new(),
-            older_until: None,
         }
     }
 

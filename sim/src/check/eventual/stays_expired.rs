@@ -14,7 +14,6 @@ use super::no_resurrection::NAME;
 use super::partition::Partition;
 use super::replica::State;
 use crate::check::cluster_view::Violations;
-use crate::excuse::Excuse;
 
 /// Checks the new state of a replica, whose clock shows `now`.
 pub(super) fn check(
@@ -35,9 +34,7 @@ pub(super) fn check(
                 && it.record.time < end
                 && !is_extended(partition, (node, new), (gone, end), it)
         };
-        if let Some(orphan) = ledger.rivals(gone).find(is_orphan)
-            && !Excuse::ExpiryBeforeUpgrade.count_if(Some(gone.at) <= partition.older_until)
-        {
+        if let Some(orphan) = ledger.rivals(gone).find(is_orphan) {
             let who = partition.who(node);
             found.report(NAME, || format!("{who}: {orphan} outlives its expiry by {gone}"));
         }

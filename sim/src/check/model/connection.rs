@@ -14,8 +14,6 @@ pub struct Connection {
     pub keyspace: u8,
     /// Whether HELLO has chosen RESP3.
     pub speaks_resp3: bool,
-    /// Whether its node may be below the level of JSON and search.
-    pub(crate) may_lack_modules: bool,
     name: String,
     /// The name and the version of the client's library.
     library: [String; 2],
@@ -41,9 +39,6 @@ impl Connection {
             ("quit" | "asking" | "readonly" | "readwrite" | "monitor", _) => Answer::OK,
             ("cluster|keyslot", _) => {
                 Answer::OneOf(vec![slot(&args[0]), Answer::Error("ERR This instance")])
-            }
-            ("module|list", _) if self.may_lack_modules => {
-                Answer::OneOf(vec![Answer::array([]), of_server(name, &words)])
             }
             (_, []) if name.ends_with("|help") => Answer::Help,
             _ => match name.split_once('|') {

@@ -10,7 +10,6 @@
 //!
 //! Finds: `EveryVoteClaimsTransfer`.
 
-use driftless_core::ring::Level;
 use driftless_core::{Index, Role};
 
 use super::frames::{AskVote, Body, Frame, Refusal, VoteReply};
@@ -19,13 +18,11 @@ use super::{Step, require};
 /// The name in violations.
 pub(crate) const NAME: &str = "MessagesAreTrue";
 
-pub(super) fn check(step: &Step<'_>, level: Level) -> Result<(), String> {
+pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
     // Unclean elections follow other rules, which `BestCopyLeads` checks.
     step.sent().filter(|frame| !frame.term.is_unclean()).try_for_each(|frame| match frame.body {
         Body::AskVote(ask) => check_candidate(step, frame, ask),
-        Body::Vote(vote) => {
-            check_damage(step, vote.is_damaged).and(check_vote(step, frame, vote, level))
-        }
+        Body::Vote(vote) => check_damage(step, vote.is_damaged).and(check_vote(step, frame, vote)),
         Body::Ack(ack) => check_damage(step, ack.is_damaged),
         Body::Refusal(it) => check_damage(step, it.is_damaged).and(check_hint(step, frame, it)),
         Body::TimeoutNow { last } => check_order(step, frame, last),
@@ -48,7 +45,7 @@ fn check_candidate(step: &Step<'_>, frame: &Frame, ask: AskVote) -> Result<(), S
 }
 
 /// `VoteIsEarned` checks the votes themselves, which change the state of a replica.
-fn check_vote(step: &Step<'_>, frame: &Frame, vote: VoteReply, level: Level) -> Result<(), String> {
+fn check_vote(step: &Step<'_>, frame: &Frame, vote: VoteReply) -> Result<(), String> {
     let old = step.before();
     let new = step.after();
     let candidate = frame.peer;
@@ -61,9 +58,7 @@ fn check_vote(step: &Step<'_>, frame: &Frame, vote: VoteReply, level: Level) -> 
         return Ok(());
     };
     if vote.is_granted {
-        // Before release 0.5, it is the followers that replace a leader with a stalled disk.
-        let is_loyal = keeps_leader(step) && level >= Level::RELEASE_0_5;
-        let is_loyal = is_loyal && new.leader != Some(candidate);
+        let is_loyal = keeps_leader(step) && new.leader != Some(candidate);
         require!(!is_loyal, "grants a pre-vote although it has a leader");
         let is_earned = asks.any(|(term, end)| term > old.term && end >= own);
         require!(is_earned, "grants a pre-vote to an older log or term");

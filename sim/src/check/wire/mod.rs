@@ -11,7 +11,6 @@ pub(crate) mod rounds_are_true;
 use std::collections::BTreeMap;
 
 use driftless_core::engine::Rounds;
-use driftless_core::ring::Level;
 use driftless_core::{Event, Index, Instant, NodeId, Outputs, PartitionId, ReplicaView, Term};
 
 use super::cluster_view::{Partition, Replica, Violations};
@@ -72,17 +71,15 @@ pub(super) struct Details {
     lease: u64,
     sends_snapshot: bool,
     has_ordered: bool,
-    level: Level,
 }
 
 impl Details {
-    pub(super) fn of(view: &ReplicaView<'_>, level: Level) -> Self {
+    pub(super) fn of(view: &ReplicaView<'_>) -> Self {
         let lease = view.config.lease.max(view.config_at(view.commit).lease).0;
         Self {
             rounds: view.rounds(),
             lease,
             sends_snapshot: view.sends_snapshot_to().is_some(),
-            level,
             has_ordered: view.has_ordered(),
         }
     }
@@ -157,7 +154,7 @@ impl Wire {
         memory.ordered_in = step.ordered_in;
         memory.listens_to.0 |= step.reacts_to().0;
         found.predates_accepted_loss = partition.forgotten.predates_accepted_loss(replica);
-        if let Err(what) = messages_are_true::check(&step, details.level) {
+        if let Err(what) = messages_are_true::check(&step) {
             found.report(messages_are_true::NAME, || format!("{}: {what}", step.who()));
         }
         let longest = self.leases.entry(partition.id).or_default();

@@ -221,7 +221,7 @@ impl Dialog<'_> {
             at += length;
         };
         let reply: Vec<u8> = inbox.drain(at..at + length).collect();
-        self.world.clients().check_cursors(self.began, &reply, false);
+        self.world.clients().check_cursors(&reply, false);
         let now = self.world.now();
         let party = Party::client(self.client);
         self.world.trace.tell(now, party, Kind::Routine, format_args!("gets {text:?}"));

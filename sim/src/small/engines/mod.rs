@@ -4,7 +4,6 @@ mod actions;
 mod host;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::engine::describe_frames;
@@ -39,7 +38,6 @@ pub(super) struct Engines {
     pub(super) crashes: [u32; NODES],
     hosts: [Host; NODES],
     config: EngineConfig,
-    placement: Arc<Placement>,
     ring: Ring,
     seed: u64,
     out: Outputs,
@@ -75,7 +73,7 @@ impl Engines {
         seed: u64,
     ) -> Result<Self, crate::run::Finding> {
         let sites = [0, 1, 2].map(|at| Site { node: id(at), weight: 100, zone: 0 });
-        let placement = Arc::new(Placement::first(&sites, 1, NODES));
+        let placement = Placement::first(&sites, 1, NODES);
         let founders = placement.nodes().iter().copied().map(Member::new).collect();
         let mut engines = Self {
             now: MS,
@@ -85,7 +83,6 @@ impl Engines {
             hosts: Default::default(),
             config,
             ring: Ring::found(&placement, founders, Settings::default()).with_eventual(eventual),
-            placement,
             seed,
             out: Outputs::default(),
             open: BTreeMap::new(),
@@ -237,9 +234,12 @@ impl Engines {
         let listing: Vec<_> = files.iter().map(|(file, it)| (*file, it.len() as u64)).collect();
         let config = EngineConfig { node: id(at), ..self.config.clone() };
         self.seed = self.seed.wrapping_add(1);
-        let mut recovery =
-            Recovery::new(config, &self.placement, Seed::from_number(self.seed), &listing)
-                .with_ring(self.ring.clone(), Member::new(id(at)));
+        let mut recovery = Recovery::new(
+            config,
+            (self.ring.clone(), Member::new(id(at))),
+            Seed::from_number(self.seed),
+            &listing,
+        );
         while let Some(file) = recovery.wants() {
             recovery.feed(files[&file].as_slice()).expect("the files are its own");
         }

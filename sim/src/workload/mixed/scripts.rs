@@ -1,14 +1,10 @@
 //! Clients that use scripts. They take and free locks, write several keys together, and send
 //! commands of other workloads within a script, so that the checkers of those judge scripts too.
 
-use driftless_core::ring::Level;
-
 use crate::check::whole_transaction::KEYS;
 use crate::check::{OperationId, one_holder};
 use crate::connections::Clients;
 use crate::coverage::Situation;
-use crate::machines::Machines;
-use crate::options::Options;
 use crate::queue::MS;
 use crate::workload::mixed::Mixed;
 use crate::workload::mixed::other_commands::OnAnswer;
@@ -107,12 +103,6 @@ impl Mixed {
 pub(super) fn wants_script(clients: &mut Clients<'_>) -> bool {
     let share = clients.options.workload.scripts;
     share > 0 && !clients.machines.settling && clients.machines.chances.scripts.chance(share, 100)
-}
-
-/// Whether a script surely gets no error because of the level of the cluster.
-pub(crate) fn has_scripts(options: &Options, machines: &Machines) -> bool {
-    let ring = machines.rings.newest();
-    options.workload.scripts > 0 && (ring.is_fixed() || ring.level() >= Level::SCRIPTS)
 }
 
 /// Sends a command whose first argument is its key within a script.

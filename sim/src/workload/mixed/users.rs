@@ -1,6 +1,5 @@
 //! Clients that manage the users of the cluster, and log in as one of them.
 
-
 use crate::check::Moment;
 use crate::check::acl_enforced::CarriedOut;
 use crate::connections::Clients;

@@ -73,7 +73,7 @@ impl Workload for Searches {
 impl Searches {
     /// Sends some writes, and often a command on an index right behind them.
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let writer = Writer::new(clients.options, clients.must_cross());
+        let writer = Writer::new(clients.options);
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
         let index = chance.index(INDEXES.len());

@@ -18,7 +18,6 @@ const NUMBERS: [&str; 8] = ["0", "1", "1", "2", "2", "3", "-1", "2.5"];
 /// What the writes of a run may do.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Writer {
-    may_cross: bool,
     /// Whether a script may loop until its limit, which undoes its writes.
     may_loop: bool,
     /// Whether no other client counts on the keys of keyspace 0.
@@ -33,14 +32,14 @@ struct Keys {
 }
 
 impl Writer {
-    pub(super) fn new(options: &Options, may_cross: bool) -> Self {
+    pub(super) fn new(options: &Options) -> Self {
         let may_loop = options.limits.script_steps <= MOST_STEPS;
-        Self { may_cross, may_loop, may_flush: options.workload.mixed_commands }
+        Self { may_loop, may_flush: options.workload.mixed_commands }
     }
 
     /// A write, a script or a transaction.
     pub(super) fn draw(self, chance: &mut Chance) -> Vec<Command> {
-        let is_apart = self.may_cross && chance.chance(1, 2);
+        let is_apart = chance.chance(1, 2);
         let keys = Keys { hash_tag: (!is_apart).then(|| pick(chance, &HASH_TAGS)) };
         let several = |chance: &mut Chance| -> Vec<_> {
             (0..chance.between(2, 4)).map(|_| self.write(keys, chance)).collect()

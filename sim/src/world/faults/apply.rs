@@ -1,7 +1,6 @@
 //! Carries out actions. Nothing here depends on whether the nemesis has drawn them or a scenario
 //! states them, so the actions of a seed repeat its run.
 
-
 use crate::coverage::Situation;
 use crate::machines::chances::Actor;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};

@@ -3,9 +3,9 @@
 use driftless_core::PartitionId;
 use driftless_core::config::Fsync;
 
-use crate::options::Elastic;
 use crate::coverage::Situation;
 use crate::disk::Damage;
+use crate::options::Elastic;
 use crate::queue::Time;
 use crate::world::World;
 use crate::world::process::Stop;

@@ -1,7 +1,5 @@
 //! An operator stops all nodes, and starts them with another number of engines.
 
-use driftless_core::ring::Level;
-
 use crate::queue::Time;
 use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
@@ -10,9 +8,7 @@ use crate::world::process::Stop;
 
 /// If a node refuses the change, all start with the old number.
 pub(super) fn change_engines(world: &mut World, engines: u8, pause: Time) {
-    let is_too_old = world.machines.releases.were_mixed()
-        && world.machines.rings.newest().level() < Level::RELEASE_0_3;
-    if engines == world.options.engines || world.options.older_node || is_too_old {
+    if engines == world.options.engines || world.options.older_node {
         return;
     }
     for node in 0..world.options.nodes {

@@ -1,7 +1,6 @@
 //! Nodes start before their volumes are mounted, and run on empty disks. Then the real disks
 //! return.
 
-use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 
 use crate::check::liveness;
@@ -68,8 +67,7 @@ fn is_possible(world: &World) -> bool {
     let has_all = |(_, row): (_, driftless_core::ring::Row<'_>)| {
         row.target.is_empty() || row.voters().len() == nodes
     };
-    ring.level() >= Level::RELEASE_0_7
-        && nodes >= 3
+    nodes >= 3
         && nodes % 2 == 1
         && ring.rows().all(has_all)
         && !world.options.phases.accepts_loss

@@ -1,7 +1,7 @@
 //! Most nodes lose their disks, and an operator has started all with `--accept-loss`.
 
-use driftless_core::rng::{Chance, Seed};
 use driftless_core::PartitionId;
+use driftless_core::rng::{Chance, Seed};
 
 use crate::check::liveness;
 use crate::disk::Damage;

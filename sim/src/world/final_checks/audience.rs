@@ -3,8 +3,6 @@
 //!
 //! Finds: `AudienceNotLogged`.
 
-use driftless_core::ring::Level;
-
 use crate::excuse::Excuse;
 use crate::queue::SECOND;
 use crate::workload::mixed::collections::TAG;
@@ -18,7 +16,7 @@ const SCRIPT: &[u8] = b"return redis.call('PUBLISH', ARGV[1], ARGV[2])";
 /// Publishes in each channel, both ways.
 pub(in crate::world) fn check_audience(world: &mut World) {
     let machines = &world.machines;
-    let is_promised = machines.is_whole() && machines.rings.newest().level() >= Level::RELEASE_0_5;
+    let is_promised = machines.is_whole();
     if world.options.workload.subscribers == 0 || !is_promised || world.violation().is_some() {
         return;
     }

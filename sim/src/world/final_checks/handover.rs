@@ -1,6 +1,5 @@
 //! Clients that wait for an element while another client pushes one, and at once looks for it.
 
-use driftless_core::ring::Level;
 use driftless_core::{Life, PartitionId, Term};
 
 use crate::check::liveness;
@@ -26,9 +25,7 @@ pub(super) fn check_handover(world: &mut World) {
 }
 
 fn play_handover(world: &mut World) {
-    let ring = world.machines.rings.newest();
-    let may_cross = ring.level() >= Level::RELEASE_0_4 && !ring.is_fixed();
-    let chosen = world.machines.chances.queues.index(HANDOVERS.len() + usize::from(may_cross));
+    let chosen = world.machines.chances.queues.index(HANDOVERS.len() + 1);
     let Handover { waiters, pipeline } = *HANDOVERS.get(chosen).unwrap_or(&FROM_AFAR);
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };

@@ -44,17 +44,15 @@ fn use_all(world: &mut World, place @ (client, _): (usize, usize), is_retry: boo
         world.workloads.crossing.send(place, Form::Plain, &[step], &mut clients!(world));
     }
     await_success(world, client)?;
-    if clients!(world).must_cross() {
-        let watched = [0, KEYS - 1];
-        world.workloads.crossing.watch(place, watched, &mut clients!(world));
-        await_success(world, client)?;
-        let steps: Vec<_> = (0..KEYS).map(|key| world.workloads.crossing.write(key)).collect();
-        world.workloads.crossing.send(place, Form::Watched(watched), &steps, &mut clients!(world));
-        if is_retry {
-            // On a slow network, even its own locks may outlast a short patience.
-            world.run_until(world.machines.now + SECOND);
-            world.connection(client)?;
-        }
+    let watched = [0, KEYS - 1];
+    world.workloads.crossing.watch(place, watched, &mut clients!(world));
+    await_success(world, client)?;
+    let steps: Vec<_> = (0..KEYS).map(|key| world.workloads.crossing.write(key)).collect();
+    world.workloads.crossing.send(place, Form::Watched(watched), &steps, &mut clients!(world));
+    if is_retry {
+        // On a slow network, even its own locks may outlast a short patience.
+        world.run_until(world.machines.now + SECOND);
+        world.connection(client)?;
     }
     for key in 0..KEYS {
         let step = world.workloads.crossing.write(key);

@@ -8,7 +8,7 @@ use driftless_core::{Key, Keyspace};
 use crate::check::{OperationId, liveness, popped};
 use crate::excuse::Excuse;
 use crate::queue::SECOND;
-use crate::workload::mixed::scripts::{has_scripts, send_in_script};
+use crate::workload::mixed::scripts::send_in_script;
 use crate::workload::queues::{LAST, LISTS, waits_until_end};
 use crate::world::World;
 use crate::world::final_checks::handover::{check_handover, check_order_of_waiters};
@@ -33,7 +33,7 @@ fn wake_workers(world: &mut World, pusher: usize, node: usize) {
     let mut parts: Vec<&[u8]> = vec![b"RPUSH", list];
     parts.extend(waiting.iter().map(|_| b"x".as_slice()));
     insist(world, pusher, |world| {
-        if has_scripts(&world.options, &world.machines) {
+        if world.options.workload.scripts > 0 {
             send_in_script(pusher, &parts, (OperationId(0), 0), &mut clients!(world));
         } else {
             clients!(world).send_untagged(pusher, &parts);

@@ -142,7 +142,7 @@ impl Comparison<'_> {
         let is_listed = self.under_replicated.contains(&id);
         if !is_listed && !ring.row(id).voters().iter().all(|it| self.side.has(*it)) {
             self.note(Claim::Replicated(id), true);
-        } else if is_listed && self.side.has_all_nodes() && !ring.is_fixed() && ring.is_settled() {
+        } else if is_listed && self.side.has_all_nodes() && ring.is_settled() {
             self.note(Claim::UnderReplicated(id), true);
         }
     }
@@ -151,7 +151,7 @@ impl Comparison<'_> {
     fn has_begun(&self) -> bool {
         let ring = self.side.ring;
         let mut eventual = self.machines.engines_at(self.node).flat_map(Engine::eventual_views);
-        (ring.is_fixed() || ring.partitioning().each_partition().all(|id| !ring.row(id).is_new()))
+        ring.partitioning().each_partition().all(|id| !ring.row(id).is_new())
             && eventual.all(|view| view.filled)
             && (self.side.has_all_nodes() || !ring.eventual_keyspaces().has(KEYSPACE))
     }

@@ -169,7 +169,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         -7,
         Run::Read(|args, view, reply| read(Syntax::Search, args, view, reply)),
     )
-    .revised(|args| Syntax::Search.has_polygon(args))
+    .revised()
     .docs("geo", "6.2.0", "Returns the members within a circle, box or polygon.", AROUND)
     .arguments(&[KEY, FROM, BY, ORDER, COUNT, COORD, DIST, HASH]),
     writing(
@@ -180,7 +180,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     .amplifying()
     .merges(Merging::Refused(Reason::Copies))
     .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::one(2, RO | ACCESS)])
-    .revised(|args| Syntax::SearchStore.has_polygon(args))
+    .revised()
     .docs("geo", "6.2.0", "Stores the members within a circle, box or polygon in a key.", AROUND)
     .arguments(&[
         Argument::key("destination", 0),

@@ -41,11 +41,6 @@ impl Syntax {
         }
     }
 
-    /// Whether a search has BYPOLYGON.
-    pub(super) fn has_polygon(self, args: &Args<'_>) -> bool {
-        Edition::is_needed(|edition| Query::parse(args, (self, false), None, edition).is_ok())
-    }
-
     /// The position of the key that GEORADIUS or GEORADIUSBYMEMBER stores. The last one counts.
     pub(super) fn destination(self, args: &Args<'_>) -> Option<usize> {
         let mut at = self.positions().1;

@@ -16,7 +16,6 @@ pub(super) mod read_window;
 mod refusal;
 pub(super) mod removal;
 mod returning;
-pub(in crate::engine) mod rise;
 
 use core::hint::cold_path;
 
@@ -114,7 +113,7 @@ impl<'a> Offered<'a> {
     ) -> Self {
         let keyspace = connection.keyspace;
         if spec.scope == Scope::Exec {
-            spec = multi::row_of(spec, connection, context.ring);
+            spec = multi::row_of(spec, connection);
         }
         let eventual = eventual::level_of(spec, connection, context.ring);
         let partitioning = router::partitioning_for(eventual, context);
@@ -207,7 +206,7 @@ impl Checks {
         self.returning.check(command, users, partitions, context)?;
         self.index_loads.check(command, partitions, context)?;
         self.other_writers.check(command, partitions, context)?;
-        self.raising.check_level(command, context)?;
+        self.raising.check(command, context)?;
         self.room.check(command, partitions, context)?;
         if command.queues {
             // Its EXEC passes the others.
@@ -215,7 +214,6 @@ impl Checks {
         }
         resharding.check(command, context)?;
         self.removals.check(command, context)?;
-        self.raising.check_bound(command, context)?;
         guards::check(command, scripts, context)?;
         self.order.check(command, context)?;
         router::check_queues(command, partitions, context)?;

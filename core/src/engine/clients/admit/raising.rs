@@ -1,21 +1,29 @@
-//! Commands that need a higher [`Level`] than the cluster has.
+//! `RING UPGRADE`, and the commands that need it first.
 //!
-//! If all members have announced that level, the command waits while the ring rises to it.
-//! Otherwise its error names a member that has not. So no log gets an entry that a replica cannot
-//! read. A member that is down counts with its last announcement: an older program could not
+//! If all members have announced the newest [`Level`], `RING UPGRADE` waits while the ring rises to
+//! it. Otherwise its error names a member that has not. So no log gets an entry that a replica
+//! cannot read. A member that is down counts with its last announcement: an older program could not
 //! connect.
+//!
+//! **Invariant: only `RING UPGRADE` asks for more than [`Level::LOWEST`].** A rise ends the way back
+//! to the previous release, so an operator decides on it.
 
-use crate::command::{self, Scope, Spec};
+use alloc::format;
+use alloc::string::String;
+
+use crate::command::{self, CommandId};
 use crate::context::Context;
 use crate::engine::clients::admit::founding::Missing;
-use crate::engine::clients::admit::rise::{Rise, UPGRADE};
-use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
-use crate::event::Event;
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
+use crate::event::{Event, Rise};
 use crate::eventual::is_founded;
 use crate::ids::{ClientId, NodeId, PartitionId};
-use crate::resp::{Args, Reply};
+use crate::resp::Reply;
 use crate::ring::{Change, Level};
 use crate::time::Instant;
+
+const SETUSER: CommandId = CommandId::named("acl|setuser");
+const UPGRADE: CommandId = CommandId::named("ring|upgrade");
 
 const RING_STUCK: &str =
     "TRYAGAIN The ring cannot raise the level of the cluster; nothing was done";
@@ -29,22 +37,23 @@ pub(in crate::engine::clients) enum Obstacle {
     /// The ring has not risen in time.
     RingStuck,
     /// The level of this member is unknown.
-    Silent { node: NodeId, needed: Level },
+    Silent(NodeId),
     /// This member speaks a lower level.
-    TooOld { node: NodeId, spoken: Level, needed: Level },
+    TooOld { node: NodeId, spoken: Level },
 }
 
 impl Obstacle {
     /// Replies with the error.
     pub(super) fn put(self, reply: &mut Reply<'_>) {
+        let needed = Level::SPOKEN;
         match self {
             Self::NotUpgraded => reply.error(NOT_UPGRADED),
             Self::RingStuck => reply.error(RING_STUCK),
-            Self::Silent { node: NodeId(node), needed } => reply.error_format(format_args!(
+            Self::Silent(NodeId(node)) => reply.error_format(format_args!(
                 "ERR node {node} is silent, and {} need all members: start it, or remove it",
                 needed.feature()
             )),
-            Self::TooOld { node: NodeId(node), spoken: Level(spoken), needed } => {
+            Self::TooOld { node: NodeId(node), spoken: Level(spoken) } => {
                 reply.error_format(format_args!(
                     "ERR node {node} speaks level {spoken} of the protocol, and {} need level {}: \
                      upgrade it",
@@ -56,156 +65,84 @@ impl Obstacle {
     }
 }
 
-/// The commands of one engine that wait for a level.
+/// The `RING UPGRADE` commands of one engine that wait for the ring.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Raising {
-    /// The highest level that a command has asked for since the last heartbeat.
+    /// The first one that has asked since the last heartbeat.
     wanted: Option<Rise>,
-    /// The level that the ring was asked for at the last heartbeat.
-    asked: Level,
+    /// Whether the ring was asked at the last heartbeat.
+    has_asked: bool,
     /// The heartbeat at which commands began to wait.
     since: Option<Instant>,
 }
 
 impl Raising {
-    /// A command that needs a higher level waits for it, or is refused if it cannot come.
+    /// Refuses a command that needs a higher level, and holds `RING UPGRADE` until that has come.
     #[inline(always)]
-    pub(super) fn check_level(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+    pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
         let Offered { client, spec, args, .. } = *command;
-        if may_stop(spec, args, context.ring.level()) {
-            self.stop(client, spec, args, context)
-        } else {
-            Ok(())
+        let level = context.ring.level();
+        if level == Level::SPOKEN {
+            return Ok(());
         }
+        let needed = match spec.id {
+            UPGRADE => return self.upgrade(client, context),
+            SETUSER => command::access::level_of_rules(args),
+            _ => spec.level,
+        };
+        if needed > level { Err(Stop::Refuse(Bar::Level(Obstacle::NotUpgraded))) } else { Ok(()) }
     }
 
     #[cold]
-    fn stop(
-        &mut self,
-        client: ClientId,
-        spec: &Spec,
-        args: &Args<'_>,
-        context: &Context<'_>,
-    ) -> Verdict {
-        let level = match spec.name {
-            _ if spec.id == UPGRADE => Level::SPOKEN,
-            "acl|setuser" => command::access::level_of_rules(args),
-            _ if command::claims_idle(args) => Level::RELEASE_0_5,
-            _ if let Some(level) = command::needs_module(spec, args) => level,
-            _ if spec.has_new_options(args, context.ring.level()) => Level::RELEASE_0_3,
-            _ if command::needs_its_level(spec, args, context.ring) => spec.level,
-            _ => Level::FIRST,
-        };
-        if level <= context.ring.level() {
-            return Ok(());
-        }
-        let waited = self.since.map(|since| context.now.mono.since(since));
-        let stuck = waited >= Some(context.config.timing.patience);
-        // The founding brings its level in a moment.
-        let obstacle = obstacle(level, context).filter(|_| context.ring.epoch().0 > 0);
-        let connection = &context.sessions.client(client).expect("it has just asked").connection;
-        if spec.id == UPGRADE && connection.transaction.is_some() {
+    fn upgrade(&mut self, client: ClientId, context: &Context<'_>) -> Verdict {
+        let sender = &context.sessions.client(client).expect("it has just asked").connection;
+        if sender.transaction.is_some() {
             // A transaction refuses it, so it must have no effect.
             return Ok(());
         }
-        let obstacle = match (Rise::for_command(level, spec, connection), obstacle) {
-            (None, _) => Obstacle::NotUpgraded,
-            (_, Some(obstacle)) => obstacle,
-            _ if stuck && !is_founded(context.ring) => {
-                return Err(Stop::Refuse(Bar::Unfounded(Missing::of(context))));
-            }
-            _ if stuck => Obstacle::RingStuck,
-            (Some(rise), None) => {
-                self.note(rise);
+        let waited = self.since.map(|since| context.now.mono.since(since));
+        let is_stuck = waited >= Some(context.config.timing.patience);
+        // The founding brings its level in a moment.
+        let bar = match obstacle(context).filter(|_| is_founded(context.ring)) {
+            Some(obstacle) => Bar::Level(obstacle),
+            None if is_stuck && !is_founded(context.ring) => Bar::Unfounded(Missing::of(context)),
+            None if is_stuck => Bar::Level(Obstacle::RingStuck),
+            None => {
+                let user = String::from_utf8_lossy(sender.user());
+                let address = sender.address_or_unknown();
+                let cause = format!("RING UPGRADE from user {user} at {address}").into();
+                self.wanted.get_or_insert(Rise { level: Level::SPOKEN, cause });
                 return Err(Stop::Wait);
             }
         };
-        Err(Stop::Refuse(Bar::Level(obstacle)))
-    }
-
-    /// Asks for a level at the next heartbeat, without a command.
-    pub(in crate::engine) fn want(&mut self, level: Level) {
-        if level > Level::FIRST {
-            self.note(Rise::for_feature(level));
-        }
-    }
-
-    fn note(&mut self, rise: Rise) {
-        if self.wanted.as_ref().is_none_or(|wanted| wanted.level() < rise.level()) {
-            self.wanted = Some(rise);
-        }
-    }
-
-    /// The same, if all members speak the level. Returns whether they do.
-    pub(in crate::engine) fn ask(&mut self, level: Level, context: &Context<'_>) -> bool {
-        let is_possible = level <= Level::LAST_ON_USE && obstacle(level, context).is_none();
-        if is_possible {
-            self.want(level);
-        }
-        is_possible
-    }
-
-    /// A write waits until the log can carry its bound. If the level cannot rise, the write runs
-    /// without a bound, as in older releases.
-    #[inline(always)]
-    pub(super) fn check_bound(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
-        let Offered { client, spec, args, eventual, .. } = *command;
-        if !command::may_multiply(spec) || eventual.is_some() {
-            return Ok(());
-        }
-        let multiplies = if spec.scope == Scope::Exec {
-            let client = context.sessions.client(client);
-            let transaction = client.and_then(|client| client.connection.transaction.as_ref());
-            transaction.is_some_and(|it| it.eventual.is_none() && it.growth.multiplies())
-        } else {
-            command::multiplies(spec, args)
-        };
-        let waited = self.since.map(|since| context.now.mono.since(since));
-        let stuck = waited >= Some(context.config.timing.patience);
-        let holds = multiplies && !stuck && context.may_rise_to(Level::BOUNDED);
-        if holds {
-            self.want(Level::BOUNDED);
-        }
-        wait_if(holds)
+        Err(Stop::Refuse(bar))
     }
 
     /// At each heartbeat: the change to ask for, while commands wait.
     pub(in crate::engine) fn tick(&mut self, context: &mut Context<'_>) -> Option<Change> {
-        let wanted = self.wanted.take().filter(|rise| rise.level() > context.ring.level());
-        let before = core::mem::take(&mut self.asked);
+        let wanted = self.wanted.take().filter(|_| context.ring.level() < Level::SPOKEN);
+        let had_asked = core::mem::take(&mut self.has_asked);
         // The ring may have got another member since the command was held back.
-        let is_possible = |rise: &Rise| obstacle(rise.level(), context).is_none();
+        let is_possible = wanted.is_some() && obstacle(context).is_none();
         // While a member is in the way, nothing waits for the ring, so that time does not count.
-        let waits =
-            wanted.as_ref().is_some_and(|it| context.ring.epoch().0 == 0 || is_possible(it));
+        let waits = is_possible || wanted.is_some() && !is_founded(context.ring);
         self.since = waits.then(|| self.since.unwrap_or(context.now.mono));
-        let rise = wanted.filter(is_possible)?;
-        self.asked = rise.level();
-        if self.asked != before && context.ring.epoch().0 > 0 {
+        let rise = wanted.filter(|_| is_possible)?;
+        self.has_asked = true;
+        if !had_asked && is_founded(context.ring) {
             context.out.events.push(Event::Rise(rise.into()));
         }
-        Some(Change::Raise(context.ring.epoch(), self.asked))
+        Some(Change::Raise(context.ring.epoch(), Level::SPOKEN))
     }
 }
 
-/// Whether a command may need a higher level than the cluster has. [`Raising::stop`] decides.
-#[inline(always)]
-fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
-    command::exceeds_level(spec, args, level)
-        || spec.has_new_options(args, level)
-        || level < Level::RELEASE_0_5 && command::claims_idle(args)
-        || command::needs_module(spec, args).is_some_and(|needed| level < needed)
-        || spec.scope == Scope::WriteUsers
-        || spec.id == UPGRADE
-}
-
 /// A member whose level is unknown, or too low.
-fn obstacle(needed: Level, context: &Context<'_>) -> Option<Obstacle> {
+fn obstacle(context: &Context<'_>) -> Option<Obstacle> {
     let Context { ring, peers, .. } = context;
     // A removed node may still lead the ring, and then has to read the request.
     let deciders = ring.row(PartitionId::RING).nodes().filter(|node| peers.alive(*node));
     ring.nodes().chain(deciders).find_map(|node| match context.level_of(node) {
-        None => Some(Obstacle::Silent { node, needed }),
-        Some(spoken) => (spoken < needed).then_some(Obstacle::TooOld { node, spoken, needed }),
+        None => Some(Obstacle::Silent(node)),
+        Some(spoken) => (spoken < Level::SPOKEN).then_some(Obstacle::TooOld { node, spoken }),
     })
 }

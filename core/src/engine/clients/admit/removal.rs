@@ -34,7 +34,7 @@ impl Removals {
     fn holds(&mut self, args: &Args<'_>, context: &mut Context<'_>) -> bool {
         let may_have_stopped =
             |node: &NodeId| *node != context.config.node && context.seems_alive(*node);
-        let node = named_node(args).filter(|_| !context.ring.is_fixed()).filter(may_have_stopped);
+        let node = named_node(args).filter(may_have_stopped);
         let Some(node) = node else { return false };
         context.need(node);
         let now = context.now.mono;

@@ -72,5 +72,5 @@ impl Returning {
 /// Whether heartbeats have come from most members with which this node keeps in contact.
 fn has_heard_majority(Context { ring, peers, .. }: &Context<'_>) -> bool {
     let others = || ring.nodes().filter_map(|it| peers.peer(it)).filter(|it| it.contact.neighbour);
-    ring.is_fixed() || 2 * others().filter(|peer| peer.life == Life(0)).count() <= others().count()
+    2 * others().filter(|peer| peer.life == Life(0)).count() <= others().count()
 }

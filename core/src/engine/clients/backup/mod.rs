@@ -22,10 +22,10 @@ use crate::context::Context;
 use crate::engine::Engine;
 use crate::engine::clients::Asked;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, KEYSPACES, NodeId, PartitionId};
+use crate::ids::{ClientId, KEYSPACES, PartitionId};
 use crate::message::{BackupAnswer, Ticket};
 use crate::resp::{Args, Proto, Reply};
-use crate::ring::{Level, Ring};
+use crate::ring::Ring;
 use crate::session::Parked;
 use crate::time::{Instant, Span};
 
@@ -103,9 +103,6 @@ impl Backups {
         match (command, state) {
             (BackupCommand::Begin, Some(State::Running(_))) => {
                 return context.reply(ticket, proto, |reply| reply.error(RUNS));
-            }
-            (BackupCommand::Begin, _) if let Some(refusal) = older_node(context) => {
-                return context.reply(ticket, proto, |reply| reply.error(&refusal));
             }
             (BackupCommand::Begin, _)
                 if extent == Extent::Eventual && context.ring.eventual_keyspaces().is_empty() =>
@@ -264,21 +261,6 @@ pub(super) fn needs_no_leader(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool
         "bgsave" | "save" => is_all_eventual(ring),
         name => name == "backup|next",
     }
-}
-
-/// Whether a node can read the queries of backups.
-pub(super) fn is_spoken_by(node: NodeId, context: &Context<'_>) -> bool {
-    let level = context.peers.level(node).max(Some(context.ring.level()));
-    level >= Some(Level::BACKUPS) || context.ring.is_fixed()
-}
-
-/// The error that names a running member which is too old. It may come to lead any partition.
-fn older_node(context: &Context<'_>) -> Option<String> {
-    let is_up = |node| node == context.config.node || context.seems_alive(node);
-    let runs = |node| context.peers.level(node).is_some() && is_up(node);
-    let mut nodes = context.ring.nodes().chain([context.config.node]);
-    let NodeId(older) = nodes.find(|node| runs(*node) && !is_spoken_by(*node, context))?;
-    Some(format!("ERR node {older} is too old for {}: upgrade it", Level::BACKUPS.feature()))
 }
 
 /// Answers the command of a reader, and lets the next one in.

@@ -8,7 +8,6 @@ use crate::ids::{NodeId, PartitionId};
 use crate::message::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Query, Question,
 };
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// How often a shadow is asked to stay within a patience.
@@ -83,12 +82,9 @@ impl Part {
         self.source.map(|(node, _)| node)
     }
 
-    /// Whether several of its pages may be on their way. Earlier releases keep only the last one,
-    /// and this node has no round trip to hide.
+    /// Whether several of its pages may be on their way. This node has no round trip to hide.
     pub(super) fn reads_ahead(&self, context: &Context<'_>) -> bool {
-        let level = |node| context.peers.level(node).max(Some(context.ring.level()));
-        self.node()
-            .is_some_and(|it| it != context.config.node && level(it) >= Some(Level::RELEASE_0_5))
+        self.node().is_some_and(|node| node != context.config.node)
     }
 
     /// Expects `count` pages beyond those that the client has.

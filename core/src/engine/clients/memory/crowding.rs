@@ -5,14 +5,12 @@
 //! clients, and lowers the bar until the copies fit.
 //!
 //! **Invariant: the copies exceed half of the clients' share only while the leader asks for that.**
-//! Nodes understand the request from the level of release 0.4 on.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::context::Context;
 use crate::message::{self, Message};
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The time that nodes get to close clients and report that.
@@ -41,7 +39,7 @@ impl Crowding {
         let now = context.now.mono;
         if bytes <= share / 2 {
             self.bar = None;
-        } else if self.ask_at <= now && context.ring.level() >= Level::RELEASE_0_4 {
+        } else if self.ask_at <= now {
             // Modest clients stay as long as the whole share has room for their copies.
             let least = if bytes <= share { room.small() } else { 0 };
             let bar = (self.bar.unwrap_or(share) / 4).max(least);

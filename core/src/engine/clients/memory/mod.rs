@@ -34,7 +34,6 @@ use crate::ids::ClientId;
 use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::resp::Args;
-use crate::ring::Level;
 use crate::room::Lack;
 use crate::session::{COMMAND_BYTES, ClientShare, Holding, Kind, NAME_BYTES};
 use crate::time::{Instant, Span};
@@ -438,8 +437,7 @@ impl Memory {
                 message::send(&mut context.out.handoffs, to.into(), &Message::PauseReplies(own));
             }
         }
-        let is_understood = context.begun && context.ring.level() >= Level::RELEASE_0_3;
-        if is_understood && (any != before.1 || (any && repeats)) {
+        if context.begun && (any != before.1 || (any && repeats)) {
             for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
                 message::send(&mut context.out.sends, peer.node.0, &Message::PauseReplies(any));
             }

@@ -26,7 +26,6 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
-use crate::ring::{Level, Ring};
 use crate::session::{Client, Parked};
 use crate::time::{Instant, Span};
 
@@ -72,15 +71,9 @@ struct Submission {
     is_left_over: bool,
 }
 
-/// Whether the cluster runs anything across partitions that it runs within one.
-pub(in crate::engine::clients) fn has_no_limits(ring: &Ring) -> bool {
-    ring.level() >= Level::RELEASE_0_4 && !ring.is_fixed()
-}
-
 /// Whether a client may use keys of several partitions at once.
-pub(in crate::engine::clients) fn is_offered(client: Option<&Client>, ring: &Ring) -> bool {
-    let is_plain = client.is_some_and(|client| !client.connection.in_cluster_mode);
-    is_plain && ring.level() >= Level::RELEASE_0_3 && !ring.is_fixed()
+pub(in crate::engine::clients) fn is_offered(client: Option<&Client>) -> bool {
+    client.is_some_and(|client| !client.connection.in_cluster_mode)
 }
 
 /// Whether a command outside of MULTI has to be atomic across partitions.
@@ -98,11 +91,11 @@ pub(in crate::engine::clients) fn crosses(asked: &Asked<'_>, context: &Context<'
     }
     if is_flush(spec) {
         // Otherwise it could fall between the pieces of any client's transaction.
-        return has_no_limits(context.ring);
+        return true;
     }
     partition_of(spec, args, keyspace, context.partitioning).is_err()
-        && command::may_cross(spec, args, context.ring.level())
-        && is_offered(context.sessions.client(ticket.client), context.ring)
+        && command::may_cross(spec, args)
+        && is_offered(context.sessions.client(ticket.client))
 }
 
 /// The partitions that some commands may use.
@@ -160,7 +153,6 @@ impl Submitter {
         self.open.get(&id).is_some_and(|Submission { words, pipelined, .. }| {
             pipelined.takes(spec, words.len() + args.encoded_len(), &context.config.limits)
                 && client.pending() == 1 + pipelined.len()
-                && context.ring.level() >= Level::RELEASE_0_5
         })
     }
 
@@ -317,7 +309,7 @@ impl Submission {
     fn send(&mut self, router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
         let &Self { ticket, proto, watched_under, .. } = &*self;
         let ring = context.ring;
-        let most = command::most_across(context.config.limits.result_bytes, ring.level());
+        let most = context.config.limits.result_bytes;
         let first = context.partitioning.first();
         let mut buffer = ArgsBuffer::default();
         self.since.get_or_insert(context.now.mono);

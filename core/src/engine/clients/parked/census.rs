@@ -20,7 +20,6 @@ use crate::ring::Ack;
 use crate::session::{Parked, Sender};
 use crate::time::{Instant, Span};
 
-const DBSIZE: CommandId = CommandId::named("dbsize");
 const INFO: CommandId = CommandId::named("info");
 
 /// The longest time that INFO waits for one round of questions.
@@ -169,7 +168,7 @@ fn ask(
 ) {
     let mut buffer = ArgsBuffer::default();
     let mut bytes = Vec::new();
-    let spec = if context.ring.level() >= KEY_COUNTS.level { &KEY_COUNTS } else { DBSIZE.spec() };
+    let spec = &KEY_COUNTS;
     let args = buffer.compose(&mut bytes, &[spec.name.as_bytes()]);
     let ticket = Sender::Census.ticket(u64::from(id.0) << 8 | u64::from(keyspace.0));
     let agreed = Agreed { eventual: level_of(keyspace, context), ..Agreed::default() };

@@ -175,7 +175,7 @@ impl Logins {
         let args = held.command.args(&mut buffer);
         let next = match &mut held.stage {
             Stage::Pinning(rules) => {
-                if outcomes.first().and_then(|it| rules.pin(it, context.ring.level())).is_none() {
+                if outcomes.first().and_then(|it| rules.pin(it)).is_none() {
                     held.refuse(TOO_BUSY, users, context);
                     return None;
                 }

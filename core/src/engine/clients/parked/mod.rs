@@ -122,7 +122,7 @@ impl ParkedCommands {
     ) {
         if let Some(error) = command::refusal_of_definition(asked.spec, &asked.args, asked.proto) {
             context.reply_bytes(asked.ticket, &error);
-        } else if context.partitioning.partitions() > 1 && across::has_no_limits(context.ring) {
+        } else if context.partitioning.partitions() > 1 {
             self.submitter.submit(asked, Collected::of(asked.keyspace, &asked.args), context);
         } else {
             router.route(asked, partitions, context);

@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 use crate::command::access::{PIN, Passwords};
 use crate::outputs::{Given, Secret, SecretOutcome};
 use crate::resp::Args;
-use crate::ring::Level;
 
 /// The position of the first rule in ACL SETUSER.
 const FIRST_RULE: usize = 3;
@@ -46,11 +45,9 @@ impl PasswordRules {
     }
 
     /// Takes the hash of the settings' password. `None` if the driver could not make one.
-    pub(super) fn pin(&mut self, outcome: &SecretOutcome, level: Level) -> Option<()> {
+    pub(super) fn pin(&mut self, outcome: &SecretOutcome) -> Option<()> {
         let hash = self.hash_in(outcome)?.clone();
-        // Older nodes know only the rule that adds a hash whatever has happened meanwhile.
-        let rule = if level >= Level::RELEASE_0_5 { PIN } else { "#" };
-        self.pin = Some(format!("{rule}{hash}"));
+        self.pin = Some(format!("{PIN}{hash}"));
         if !self.known.contains(&hash) {
             self.known.push(hash);
         }

@@ -22,7 +22,6 @@ use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::Agreed;
 use crate::resp::{ArgsBuffer, Reply};
-use crate::ring::Level;
 use crate::session::{LOST, PARTIAL, Parked};
 use crate::store::INDEXED_KEYSPACE;
 use crate::time::{Instant, Span};
@@ -78,7 +77,7 @@ impl Searches {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let is_eventual = context.ring.eventual_keyspaces().has(asked.keyspace);
         let may_have_index = asked.keyspace == INDEXED_KEYSPACE && !is_eventual;
-        if !may_have_index || context.ring.level() < Level::RELEASE_0_7 {
+        if !may_have_index {
             return context.reply_bytes(ticket, &Inquiry::without_index(spec.id, args, proto));
         }
         if refuses_copies(asked, context.partitioning.partitions() as usize, context) {

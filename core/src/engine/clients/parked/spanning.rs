@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::command::{self, Merge, Queued, Spanning, Spec, Stage, each_reply};
+use crate::command::{self, Merge, Queued, Spanning, Stage, each_reply};
 use crate::context::{Context, Done, writes};
 use crate::engine::clients::Asked;
 use crate::engine::clients::route::router::{Router, partition_of, partitioning_for};
@@ -16,7 +16,6 @@ use crate::ids::{ClientId, Keyspace};
 use crate::message::{Agreed, Ticket};
 use crate::outputs::Work;
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::{Level, Ring};
 use crate::session::{LOST, PARTIAL, Parked};
 
 /// The open commands of one engine's clients.
@@ -42,17 +41,12 @@ struct Job {
     bytes: usize,
 }
 
-/// Whether a command may use keys of several eventual partitions. All replicas must know DUMP.
-pub(in crate::engine::clients) fn is_offered(spec: &Spec, ring: &Ring) -> bool {
-    command::may_span(spec) && ring.level() >= Level::FURTHER_COMMANDS
-}
-
 /// Whether a command has to run in stages.
 #[inline]
 pub(in crate::engine::clients) fn spans(asked: &Asked<'_>, context: &Context<'_>) -> bool {
     let Asked { spec, ref args, keyspace, agreed, .. } = *asked;
     agreed.eventual.is_some()
-        && is_offered(spec, context.ring)
+        && command::may_span(spec)
         && partition_of(spec, args, keyspace, partitioning_for(agreed.eventual, context)).is_err()
 }
 

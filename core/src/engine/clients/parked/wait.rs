@@ -17,7 +17,6 @@ use crate::ids::{ClientId, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
 use crate::peers::Peers;
 use crate::resp::Proto;
-use crate::ring::Level;
 use crate::session::Parked;
 use crate::time::{Instant, Span, WallTime};
 
@@ -118,8 +117,8 @@ impl Waits {
         context: &mut Context<'_>,
     ) {
         let last = match departure {
-            Departure::After(last) if context.ring.level() >= Level::RELEASE_0_5 => Some(last),
-            Departure::After(_) | Departure::Unknown => None,
+            Departure::After(last) => Some(last),
+            Departure::Unknown => None,
         };
         let message =
             Message::Eventual(id, last.map_or(Eventual::WriterLost, Eventual::WriterLeft));

@@ -16,7 +16,6 @@ use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::ids::{EngineId, Life, NodeId};
 use crate::message::{self, AudienceReport, Memo, Message};
-use crate::ring::Level;
 
 /// The reports that an engine has sent and taken.
 #[derive(Debug, Default)]
@@ -101,7 +100,7 @@ impl AudienceReports {
 
     fn send_to_all(&self, after: u64, update: &[u8], context: &mut Context<'_>) {
         let ring = context.ring;
-        if !context.begun || ring.level() < Level::RELEASE_0_5 {
+        if !context.begun {
             return;
         }
         if context.sessions.channels.audience.has_local() {

@@ -11,7 +11,6 @@ use crate::command::Import;
 use crate::config::Size;
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::engine::clients::admit::raising::Raising;
 use crate::engine::clients::reshard::exporter::{Exporter, OwnedKey};
 use crate::engine::clients::reshard::stream::{Allowance, Batch, PAUSE, Refused, Sending, Stream};
 use crate::engine::clients::route::router::Router;
@@ -21,7 +20,7 @@ use crate::message::Ticket;
 use crate::placement::{Partitioning, SLOTS};
 use crate::replica::{Base, Replica};
 use crate::resp::ArgsBuffer;
-use crate::ring::{Level, Phase, Reshard};
+use crate::ring::{Phase, Reshard};
 use crate::session::Sender;
 use crate::store::{CLOSED, EVENTS_SETTING, INDEXES, KeySet, Store};
 use crate::time::{Instant, Stamp, WallTime};
@@ -148,24 +147,6 @@ impl Copier {
         self.streams.values().filter_map(Stream::retry_at).min()
     }
 
-    /// Asks for the level of patches once that is of use. A flush cannot be copied without it. So
-    /// the attempt waits for the level, or ends if an older member or a seal forbids that.
-    pub(super) fn ask_for_level(
-        &mut self,
-        raising: &mut Raising,
-        store: &Store,
-        context: &Context<'_>,
-    ) {
-        let is_flushed = !store.cleared().is_empty();
-        let is_overdue = context.ring.reshard().is_some_and(Reshard::is_overdue);
-        if context.ring.level() < Level::PATCHES
-            && (is_flushed || is_overdue || self.exporter.could_patch())
-        {
-            let may_wait = raising.ask(Level::PATCHES, context) && !store.is_sealed();
-            self.refused |= is_flushed && !may_wait;
-        }
-    }
-
     /// Corrects the shifts by the answers of this turn. The log here shows `clock`.
     pub(super) fn compare_clocks(&mut self, clock: WallTime, drift_ppm: u64) {
         for stream in self.streams.values_mut() {
@@ -176,9 +157,7 @@ impl Copier {
 
     /// Makes as many records as this turn may.
     pub(super) fn fill(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
-        let waits =
-            context.ring.level() < Level::PATCHES && !replica.base.store.cleared().is_empty();
-        if self.is_pass_over() && self.has_all_answers() && !waits {
+        if self.is_pass_over() && self.has_all_answers() {
             self.end_pass(replica, context);
         }
         let limits = &context.config.limits;
@@ -218,8 +197,7 @@ impl Copier {
                 let Sending { batch, number, shift, copies } = sending;
                 let since = batch.seal.map_or(present, |(since, _)| since);
                 let sealed_at = batch.seal.map(|(_, at)| at.shifted(shift));
-                let shifted = shifts_times(context).then(|| Import::shifted(shift, &batch.records));
-                let records = shifted.as_ref().unwrap_or(&batch.records);
+                let records = &Import::shifted(shift, &batch.records);
                 let import = Import { from, source, since, attempt, number, sealed_at }.encode();
                 let mut buffer = ArgsBuffer::default();
                 let mut bytes = Vec::new();
@@ -270,19 +248,14 @@ impl Copier {
         let was_last = self.pass.seal.map(|(since, _)| since) == since && !self.is_mistimed;
         if seal.is_some() && was_last {
             // The new logs catch up with this time. Later answers have shown that they are near.
-            let seal = self.pass.seal.filter(|_| was_last && shifts_times(context)).or(seal);
+            let seal = self.pass.seal.or(seal);
             for (id, stream) in &mut self.streams {
                 let mut last = Batch { seal, ..Batch::default() };
                 if gives_shared_keys(self.source, *id, &self.to, context) {
                     // An earlier seal may have copied scripts that are flushed by now.
-                    let has_any = replica.base.store.len(Keyspace::SCRIPTS) > 0;
-                    if has_any || context.ring.level() >= Level::SCRIPTS {
-                        stream.add_scripts(&replica.base.store);
-                    }
+                    stream.add_scripts(&replica.base.store);
                     replica.base.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
-                    if context.ring.level() >= Level::RELEASE_0_7 {
-                        replica.base.store.export(INDEXES, 0, usize::MAX, &mut last.records);
-                    }
+                    replica.base.store.export(INDEXES, 0, usize::MAX, &mut last.records);
                     if replica.base.store.get(CLOSED).is_some() {
                         replica.base.store.export(CLOSED, 0, usize::MAX, &mut last.records);
                     }
@@ -309,7 +282,7 @@ impl Copier {
                 self.pass.cursor = Some((Keyspace(0), 0));
                 self.caught_up = None;
             }
-            if seal.is_some() && shifts_times(context) {
+            if seal.is_some() {
                 // Each shift is measured once more, even if no key has changed.
                 self.streams.values_mut().for_each(|it| it.push(Batch::default()));
             }
@@ -350,10 +323,6 @@ fn gives_shared_keys(
     context: &Context<'_>,
 ) -> bool {
     context.partitioning.partition_of_slot(to.slots_of(new).0) == source
-}
-
-fn shifts_times(context: &Context<'_>) -> bool {
-    context.ring.level() >= Level::RELEASE_0_4
 }
 
 /// When the speed of moves allows the next record. It does not count while clients wait.

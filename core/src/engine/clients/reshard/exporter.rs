@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 
 use crate::context::Context;
 use crate::ids::{Key, Keyspace};
-use crate::ring::Level;
 use crate::store::{Baseline, Patch, Store};
 
 /// A key that owns its name.
@@ -34,11 +33,6 @@ impl Exporter {
     /// The key whose value needs more records. No other may begin before it ends.
     pub(super) fn unfinished(&self) -> Option<&OwnedKey> {
         self.unfinished.as_ref().map(|(key, _)| key)
-    }
-
-    /// Whether it has met a large value.
-    pub(super) fn could_patch(&self) -> bool {
-        !self.baselines.is_empty()
     }
 
     /// Appends the next record of a key. Returns its cost.
@@ -94,8 +88,7 @@ impl Exporter {
     ) -> Option<Rest> {
         let old = self.baselines.remove(owned)?;
         let key = Key { keyspace: owned.0, name: &owned.1 };
-        let is_spoken = context.ring.level() >= Level::PATCHES;
-        let patch = if is_spoken { store.patch_since(key, old) } else { Err(old) };
+        let patch = store.patch_since(key, old);
         let patch = patch.map_err(|old| context.drop_apart(old)).ok()?;
         self.note_baseline(owned, store);
         Some(Rest::Patch(patch))

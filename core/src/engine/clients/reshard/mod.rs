@@ -128,7 +128,7 @@ impl Clients {
 
     #[cold]
     fn run_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let Self { resharding, router, checks, .. } = self;
+        let Self { resharding, router, .. } = self;
         resharding.update_copiers(partitions, context);
         // The turn has one budget for all, so no copier may always come first.
         let first = context.chance.up_to(resharding.copiers.len() as u64) as usize;
@@ -138,7 +138,6 @@ impl Clients {
         copiers.rotate_left(first);
         for (id, copier) in copiers {
             let replica = partitions.replica_mut(*id).expect("its replica leads");
-            copier.ask_for_level(&mut checks.raising, &replica.base.store, context);
             let clock = replica.base.clock(context);
             copier.compare_clocks(clock, context.config.timing.drift_ppm);
             copier.fill(replica, context);

@@ -19,10 +19,9 @@ impl Clients {
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let runs = |node: &_| *node == context.config.node || context.seems_alive(*node);
-        let closes = command::needs_its_level(spec, args, context.ring);
+        let closes = command::closes_keyspace(spec, args, context.ring);
         let obstacle = closes.then(|| against_closing(context)).flatten();
         let refusal = match named_node(args).filter(runs) {
-            _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
             _ if spec.id == command::RING_APPLY => "ERR only nodes use RING APPLY".into(),
             _ if spec.id == command::RING_IMPORT => "ERR only nodes use RING IMPORT".into(),
             _ if let Some(obstacle) = obstacle => obstacle,

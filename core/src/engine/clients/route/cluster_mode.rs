@@ -285,9 +285,7 @@ pub(in crate::engine::clients) fn may_be_repeated(
     context: &Context<'_>,
 ) -> bool {
     let client = || context.sessions.client(asked.ticket.client);
-    asked.spec.refuses_repeats()
-        && context.ring.level() >= FUNCTION_VIA.level
-        && client().is_some_and(|client| client.connection.in_cluster_mode)
+    asked.spec.refuses_repeats() && client().is_some_and(|client| client.connection.in_cluster_mode)
 }
 
 /// The key or shard channel by which a client chooses the node for a command.

@@ -10,7 +10,6 @@ use crate::context::{Context, Origin};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
 use crate::message::{self, Message};
-use crate::ring::Level;
 use crate::session::ENGINE;
 
 /// The most reads of a partition that one heartbeat withdraws.
@@ -70,10 +69,8 @@ impl Departed {
                     );
                 }
             });
-            let is_understood = context.ring.level() >= Level::RELEASE_0_3;
             if let Some(to) =
                 receiver.filter(|it| *it != context.config.node && context.peers.connected(*it))
-                && is_understood
                 && !ids.is_empty()
             {
                 let message = Message::Withdrawn(partition.id, ids.as_flattened());

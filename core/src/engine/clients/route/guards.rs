@@ -14,7 +14,6 @@ use crate::command::{self, Collected, EXEC, EXEC_RO, Guard, Retry, Scope, Spec};
 use crate::context::{Context, writes};
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::multi;
-use crate::engine::clients::parked::across;
 use crate::engine::clients::route::router::partition_of;
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::{Asked, Clients, WATCH};
@@ -49,7 +48,7 @@ impl Guards {
         has_script: bool,
         context: &mut Context<'_>,
     ) -> Option<Guard> {
-        let client = context.sessions.client_mut(id).filter(|_| are_known(context.ring))?;
+        let client = context.sessions.client_mut(id).filter(|_| may_be_needed(context.ring))?;
         let own = &mut client.keeping;
         own.generation = if own.is_open() { own.generation } else { self.generation };
         own.script_at = if has_script { context.now.mono } else { own.script_at };
@@ -61,9 +60,9 @@ impl Guards {
     }
 }
 
-/// Whether all nodes know guards, and a script may need one.
-pub(in crate::engine::clients) fn are_known(ring: &Ring) -> bool {
-    across::has_no_limits(ring) && ring.partitioning().partitions() > 1
+/// Whether a script may need a guard.
+pub(in crate::engine::clients) fn may_be_needed(ring: &Ring) -> bool {
+    ring.partitioning().partitions() > 1
 }
 
 /// How a command goes on while its client has guarded ones.

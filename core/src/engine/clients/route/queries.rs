@@ -4,10 +4,10 @@
 use core::hint::cold_path;
 
 use crate::context::{Context, Origin};
+use crate::engine::clients::Clients;
 use crate::engine::clients::parked::questions::Place;
-use crate::engine::clients::{Clients, backup};
 use crate::engine::partitions::Partitions;
-use crate::ids::{Index, NodeId, Term};
+use crate::ids::{NodeId, Term};
 use crate::message::{self, BackupQuestion, Finding, Message, Query, QueryReply, Question};
 
 impl Partitions {
@@ -35,18 +35,6 @@ impl Partitions {
             return eventual.ask(query, context);
         }
         let Some(partition) = self.open(id, context) else { return };
-        if let Question::Kept { term, index } = query.question
-            && !context.forwards_local_writes()
-            && partition.replica.as_ref().is_none_or(|replica| !replica.base.raft().leads())
-        {
-            // The leader may not know this question. But the replica here has taken the write.
-            let kept =
-                partition.replica.as_ref().map_or(Some(Index(0)), |it| it.base.kept(term, index));
-            if let Some(kept) = kept {
-                context.answer_query(me, &query.reply(Finding::Kept { term, index, kept }));
-            }
-            return;
-        }
         let leader = match &mut partition.replica {
             Some(replica)
                 if replica.base.raft().leads() || replica.answers_as_follower(&query.question) =>
@@ -64,9 +52,6 @@ impl Partitions {
     fn ask_node(&mut self, node: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         if node == context.config.node {
             return self.on_query(node, query, context);
-        }
-        if matches!(query.question, Question::Backup(_)) && !backup::is_spoken_by(node, context) {
-            return;
         }
         let query = Query { life: context.life, ..*query };
         context.send_any_length(node, &Message::Query(query), query.question.payload().len());

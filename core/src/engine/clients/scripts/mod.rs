@@ -27,7 +27,6 @@ use crate::ids::{ClientId, PartitionId};
 use crate::message::Agreed;
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
-use crate::ring::Level;
 use crate::room::Lack;
 use crate::session::{Client, Route, Sender};
 use crate::time::{Instant, Span};
@@ -235,12 +234,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Asked { spec, ref args, ticket, proto, .. } = *asked;
-        if !writes(spec) && has_no_scripts(context) {
-            return context
-                .reply(ticket, proto, |reply| command::read_without_scripts(spec, args, reply));
-        }
-        if spec.id == FLUSH {
+        if asked.spec.id == FLUSH {
             self.scripts.learned = Learned::default();
             self.scripts.spread.clear();
         }
@@ -375,9 +369,8 @@ fn envelope(
         is_full: is_full(partition, client, context),
         guard,
         may_leave: guard.is_some() && may_leave(client, context),
-        returns_messages: queued.is_some_and(|(it, _)| it.publishes)
-            && ring.level() >= Level::RELEASE_0_5,
-        level: ring.level().max(Level::SCRIPTS),
+        returns_messages: queued.is_some_and(|(it, _)| it.publishes),
+        level: ring.level(),
         steps: config.limits.script_steps,
         partitioning: *context.partitioning,
         partition,
@@ -391,8 +384,7 @@ fn envelope(
 
 /// Whether the scripts of a client may use undeclared keys of other partitions.
 pub(super) fn may_leave(client: ClientId, context: &Context<'_>) -> bool {
-    guards::are_known(context.ring)
-        && across::is_offered(context.sessions.client(client), context.ring)
+    guards::may_be_needed(context.ring) && across::is_offered(context.sessions.client(client))
 }
 
 /// Whether a node that has to hold the writes of a client to a partition has no room for more.
@@ -421,13 +413,6 @@ pub(super) fn only_reads(
 fn is_congested(partitions: &Partitions, context: &Context<'_>) -> bool {
     let waiting = partitions.iter().map(|partition| partition.outbox.commands().memory());
     waiting.sum::<usize>() > context.books.budget().share(Holder::Scripts)
-}
-
-/// Whether the cluster has a member that is too old for scripts, and could not parse a question
-/// about them. A low level alone proves nothing, because the ring here may be old.
-fn has_no_scripts(Context { ring, peers, .. }: &Context<'_>) -> bool {
-    let may_be_old = |node| peers.level(node).map_or(peers.alive(node), |it| it < Level::SCRIPTS);
-    ring.level() < Level::SCRIPTS && !ring.is_fixed() && ring.nodes().any(may_be_old)
 }
 
 /// Whether the first argument of a command is the text of a script.

@@ -4,7 +4,7 @@
 //! **Invariant: no two open connections of a cluster have the same number.**
 //!
 //! Each run of a process begins at a random serial, so a number of an earlier run is most unlikely
-//! to name a connection of this one. The numbers of releases before 0.7 name no node.
+//! to name a connection of this one.
 
 use alloc::collections::BTreeSet;
 

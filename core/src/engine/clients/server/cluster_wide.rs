@@ -21,7 +21,6 @@ use crate::engine::clients::server::node_wide::NO_PARTITION;
 use crate::ids::NodeId;
 use crate::message::{AboutClients, Exchange, Message};
 use crate::resp::{Proto, Value, decode};
-use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The longest wait for a node that seems to run.
@@ -62,18 +61,13 @@ pub(in crate::engine::clients) fn covers_all_nodes(
     settings.cluster_wide_clients && !connection.in_cluster_mode && !connection.is_of_node
 }
 
-/// Whether all members can read the messages about clients.
-pub(in crate::engine::clients) fn is_upgraded(context: &Context<'_>) -> bool {
-    context.ring.level() >= Level::RELEASE_0_7
-}
-
 /// How to merge the parts that [`ClusterWide`] gives for a command with this effect.
-pub(super) fn merge_of(effect: &Effect, context: &Context<'_>) -> Merge {
+pub(super) fn merge_of(effect: &Effect) -> Merge {
     if matches!(effect, Effect::List(_)) {
         return Merge::Lines;
     }
     let by_address = matches!(effect, Effect::Kill(filter) if filter.by_address());
-    Merge::Reached { by_address, is_upgraded: is_upgraded(context) }
+    Merge::Reached { by_address }
 }
 
 impl ClusterWide {
@@ -88,10 +82,7 @@ impl ClusterWide {
     ) {
         let ids = effect.connections().expect("only commands on connections cover all nodes");
         let config = context.config;
-        let may_have = |node: NodeId, id: u64| match home_of(id, config.engines) {
-            Some(home) => home == (node, config.engine),
-            None => !is_upgraded(context),
-        };
+        let may_have = |node, id| home_of(id, config.engines) == Some((node, config.engine));
         let others = context.ring.nodes().filter(|node| *node != config.node);
         let unasked = others
             .filter(|node| ids.is_empty() || ids.iter().any(|id| may_have(*node, *id)))
@@ -177,9 +168,6 @@ impl ClusterWide {
 
 impl OpenCommand {
     fn ask(&mut self, exchange: Exchange, context: &mut Context<'_>) {
-        if !is_upgraded(context) {
-            return self.missed.append(&mut self.unasked);
-        }
         self.unasked.retain(|&node| {
             context.need(node);
             if !context.begun || !context.peers.connected(node) || is_swamped(node, context) {

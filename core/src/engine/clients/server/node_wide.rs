@@ -8,10 +8,9 @@ use crate::command::connection::{self, Connection, Effect, KillFilter, put_list}
 use crate::command::{self, Merge, Spec};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
-use crate::engine::clients::admit::founding::awaits_founding;
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::parked::login::Looked;
-use crate::engine::clients::server::cluster_wide::{self, covers_all_nodes, is_upgraded};
+use crate::engine::clients::server::cluster_wide::{self, covers_all_nodes};
 use crate::engine::clients::server::slowlog::{KEEPER, needs_keeper};
 use crate::engine::clients::topology::Topology;
 use crate::engine::clients::{Asked, Clients};
@@ -83,7 +82,7 @@ impl Clients {
         }
         let all_nodes = covers_all_nodes && effect.connections().is_some();
         let merge = if all_nodes {
-            Some(cluster_wide::merge_of(&effect, context))
+            Some(cluster_wide::merge_of(&effect))
         } else {
             merge_of(spec, &effect).filter(|_| context.config.engines > 1)
         };
@@ -255,10 +254,6 @@ impl Clients {
         if spec.name.starts_with("sentinel|") {
             facts.sentinel = Some(topology.sentinel(connection));
             facts.sentinel_ports = &self.router.sentinel_ports;
-        }
-        if spec.name == "module|list" {
-            // A new cluster has no level yet, but a library that starts with it asks only once.
-            facts.has_modules = is_upgraded(context) || awaits_founding(context);
         }
         if matches!(spec.name, "hello" | "info" | "role") {
             facts.role = topology.role(connection.in_cluster_mode);

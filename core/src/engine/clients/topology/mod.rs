@@ -33,7 +33,7 @@ use crate::engine::Engine;
 use crate::engine::clients::route::router::Router;
 use crate::ids::{Keyspace, NodeId, PartitionId};
 use crate::peers::Peers;
-use crate::ring::{Level, Ring, State};
+use crate::ring::{Ring, State};
 use crate::time::Instant;
 
 /// What one engine knows of the nodes and the leaders, at one moment.
@@ -75,7 +75,7 @@ impl<'a> Topology<'a> {
     pub(in crate::engine) fn leader(self, id: PartitionId) -> Option<NodeId> {
         let row = self.ring.row(id);
         let known = self.router.leader(id).filter(|it| self.runs(*it));
-        let is_old = |node| self.peers.level(node) < Some(Level::RELEASE_0_5);
+        let is_old = |node| self.peers.level(node).is_none();
         if row.has(self.config.node) && known.is_some() || row.voters().contains(&self.config.node)
         {
             return known;

@@ -33,7 +33,6 @@ use crate::config::Size;
 use crate::context::Context;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::server::client_ids::Place;
-use crate::engine::clients::server::cluster_wide::is_upgraded;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{ChangedKeys, Exchange, Feedback, Memo, RedirectStep, Ticket};
@@ -55,8 +54,6 @@ const NO_LEADER: &str = "CLUSTERDOWN BCAST needs the leaders of all partitions; 
 const NO_TARGET: &str = "ERR The client ID you want redirect to does not exist";
 const OTHER_NODE: &str = "ERR The client ID you want redirect to does not exist on this node. Other \
                           nodes need cluster-wide-clients, and a client outside of cluster mode";
-const NOT_UPGRADED: &str = "ERR The client ID you want redirect to does not exist on this node. \
-                            Other nodes need RING UPGRADE first";
 const SILENT_NODE: &str =
     "TRYAGAIN The node of the client you want redirect to does not answer; nothing was done";
 
@@ -140,7 +137,6 @@ impl Tracking {
                 Target::Refused(NO_TARGET)
             }
             Some((_, Place::Node(_))) if !covers_all_nodes => Target::Refused(OTHER_NODE),
-            Some((_, Place::Node(_))) if !is_upgraded(context) => Target::Refused(NOT_UPGRADED),
             Some((_, Place::Node(_))) => Target::Unasked,
         };
         if options.mode == TrackingMode::Broadcast {

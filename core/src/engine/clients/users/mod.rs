@@ -40,7 +40,7 @@ use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::put_users;
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::ring::{Change, Level, Ring};
+use crate::ring::{Change, Ring};
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
@@ -458,7 +458,7 @@ impl Users {
         let (partition, as_of) = self.as_of;
         let digest = self.digest;
         let users = Some(bytes.as_slice());
-        let term = self.term.filter(|_| context.ring.level() >= Level::RELEASE_0_3);
+        let term = self.term;
         let finding = Finding::Users(UserList { as_of, term, digest, confirmed: false, users });
         context.answer_query(to, &Query { partition, ..*query }.reply(finding));
     }

@@ -11,7 +11,6 @@ use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::message::Ticket;
-use crate::ring::Level;
 
 const QUEUED: &str = "the login is in a transaction";
 
@@ -42,7 +41,7 @@ impl Clients {
             }
             _ => false,
         };
-        let is_switched = trial.proto != proto && context.ring.level() >= Level::RELEASE_0_5;
+        let is_switched = trial.proto != proto;
         let transaction = connection(ticket, context).transaction.as_mut().expect(QUEUED);
         transaction.collected.is_switched = is_switched;
         transaction.note_login(trial.user(), is_refused);

@@ -74,10 +74,6 @@ impl Outbox {
         while !(replica.may_hold() && self.waits_for_claim(replica, context))
             && let Some((next, _)) = self.queue.peek()
         {
-            // The engine of its client has stored the founded ring sooner than this one.
-            if context.is_early_watch(next.spec) {
-                return;
-            }
             if replica.sparing.has_full_follower() {
                 let Request { spec, keyspace, args, .. } = next.request(&mut buffer);
                 // A write in doubt cannot be refused, and would hold up all commands behind it.

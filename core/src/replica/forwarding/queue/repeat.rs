@@ -1,14 +1,14 @@
 //! Decides which commands of an outbox can be sent again after their replies were lost.
 //!
 //! A write always can, because it has a number. A message cannot, if a leader may have published
-//! it. A read can, unless it would see a later write of its client, or a newer state than a later
-//! read of that client has seen.
+//! it. A read can, unless it would see a newer state than a later read of its client has seen. It
+//! names the next write of that client, which it must not see.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::context::{Caller, Written};
-use crate::replica::forwarding::queue::{Item, OVERTAKEN, Queue};
+use crate::replica::forwarding::queue::{Item, Queue};
 use crate::replica::read::read_order::{self, LatestReads, PASSED};
 use crate::resp::{Args, ArgsBuffer, Proto};
 
@@ -22,8 +22,6 @@ pub(crate) struct Resend {
     pub(crate) attempt: u64,
     /// Whether it goes to the same node, whose first replies may only be slow.
     pub(crate) is_same: bool,
-    /// Whether that node checks that a read comes before a given write.
-    pub(crate) checks_reads: bool,
 }
 
 /// What clients have sent after some command, collected from the end of the queue backwards.
@@ -61,7 +59,7 @@ impl Queue {
         resend: Resend,
         may_come: bool,
     ) -> Option<Vec<(u64, Proto, &'static str)>> {
-        let Resend { attempt, is_same, checks_reads } = resend;
+        let Resend { attempt, is_same } = resend;
         let mut refused = Vec::new();
         if !self.rewound {
             return Some(refused);
@@ -89,9 +87,7 @@ impl Queue {
                 item.before = is_written.then(|| later.next_writes[&client]);
                 item.precedes_write = later.next_writes.contains_key(&client);
                 is_awaited |= is_written && item.attempt != 0;
-                if is_written && !checks_reads {
-                    error = Some(OVERTAKEN);
-                } else if later.answered.has_later(item.origin, item.spec) {
+                if later.answered.has_later(item.origin, item.spec) {
                     // A later read has its answer, and this attempt may show a newer state. Only
                     // the reply to an earlier attempt can help, if the same node still sends it.
                     item.passed_before = item.passed_before.min(attempt);

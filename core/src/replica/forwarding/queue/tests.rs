@@ -5,7 +5,7 @@ use super::*;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 
-const RESEND: Resend = Resend { attempt: 2, is_same: false, checks_reads: false };
+const RESEND: Resend = Resend { attempt: 2, is_same: false };
 
 fn push(queue: &mut Queue, words: &[&[u8]]) {
     let mut buffer = ArgsBuffer::default();

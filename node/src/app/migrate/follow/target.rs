@@ -30,8 +30,8 @@ pub(super) struct Target {
     stamp: (u64, u64),
     request_bytes: usize,
     has_begun: bool,
-    /// Whether it can record the writes of other clients. An older release cannot, nor a user
-    /// without the right to change the ring.
+    /// Whether it can record the writes of other clients. That takes the right to change the
+    /// ring.
     pub(super) keeps_marker: bool,
     pub(super) warnings: Warnings,
 }

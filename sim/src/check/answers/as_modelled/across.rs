@@ -37,8 +37,6 @@ pub(super) type Participants = BTreeMap<PartitionId, (LogTime, Option<u64>)>;
 #[derive(Debug)]
 pub(super) struct Reply {
     pub(super) work: Work,
-    /// The same below the level of documents, if it may have run there.
-    pub(super) older: Option<Work>,
     pub(super) bytes: Bytes,
     pub(super) way: Way,
     /// From its request until it left the node.
@@ -66,7 +64,7 @@ impl Reply {
                 batches.entry(finished.locks.batch).or_default().push((*id, finished));
             }
         }
-        let forms = [&self.work].into_iter().chain(&self.older).cloned().collect();
+        let forms = vec![self.work.clone()];
         let mut search = Search { reply: self, got: &got, logs, forms, answers: Vec::new() };
         if batches.values().any(|batch| search.is_explained_by(batch))
             || search.is_read_at_one_moment()

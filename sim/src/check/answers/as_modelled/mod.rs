@@ -49,7 +49,6 @@ use driftless_core::command::spec::flag;
 use driftless_core::command::{Scope, Spec};
 use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Value, decode};
-use driftless_core::ring::Level;
 use driftless_core::{Engine, Key, Keyspace, NodeId, PartitionId, Span, WallTime};
 
 use crate::check::model::connection::NOBODY;
@@ -139,10 +138,6 @@ pub struct AsModelled {
     drift_ppm: u64,
     may_be_full: bool,
     has_eventual: bool,
-    /// Whether the cluster has to accept transactions across partitions.
-    pub(crate) must_cross: bool,
-    /// The lowest feature level that any engine goes by.
-    pub(crate) level: Option<Level>,
 }
 
 impl AsModelled {
@@ -165,8 +160,6 @@ impl AsModelled {
             drift_ppm: 1_000_000,
             may_be_full: true,
             has_eventual: false,
-            must_cross: false,
-            level: None,
         }
     }
 
@@ -201,9 +194,7 @@ impl AsModelled {
     ) -> Result<(), Finding> {
         self.follow_ring(at, *engine.ring().partitioning());
         self.has_eventual |= !engine.ring().eventual_keyspaces().is_empty();
-        let flushes_cross = self.must_cross
-            && self.level >= Some(Level::RELEASE_0_4)
-            && self.partitionings.iter().all(|it| it.0.partitions() > 1);
+        let flushes_cross = self.partitionings.iter().all(|it| it.0.partitions() > 1);
         let all = engine.partitions().filter(|_| is_thorough);
         for view in engine.finished().iter().copied().chain(all).filter_map(|id| engine.view(id)) {
             let id = view.partition;
@@ -323,16 +314,8 @@ impl AsModelled {
         let way = Way::Direct(session.proto);
         let watched = session.watched.clone();
         self.aborts.extend(session.abort((at, client), sent, answer, &partitionings));
-        // Before that level, WATCH misses a key that comes and goes.
-        if self.level < Some(Level::RELEASE_0_3) {
-            session.watches_all_since = Moment(u64::MAX);
-        }
-        let may_lack_documents = self.level < Some(Level::RELEASE_0_7);
-        session.must_cross = self.must_cross && !reader.in_cluster_mode;
+        session.must_cross = !reader.in_cluster_mode;
         session.has_eventual = self.has_eventual;
-        session.has_no_limits = session.must_cross && self.level >= Some(Level::RELEASE_0_4);
-        session.may_lack_documents = may_lack_documents;
-        session.connection.may_lack_modules = may_lack_documents;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =
@@ -358,13 +341,6 @@ impl AsModelled {
                 else {
                     return Ok(());
                 };
-                // No log has the level of a script that has run as a read, or at the coordinator.
-                let older = work.without_documents().filter(|_| may_lack_documents);
-                if let Some(older) = &older
-                    && self.judge(client, reader, sent.at, (older, &watched), &answer).is_ok()
-                {
-                    return Ok(());
-                }
                 let may_roam = work.requests.iter().any(Request::may_roam);
                 if !may_roam
                     && !session::spans(work.requests.iter().chain(&watched), &partitionings)
@@ -374,14 +350,7 @@ impl AsModelled {
                 }
                 let span = [sent.at, at];
                 let complaint = [wrong(shown(), String::new()).1, right];
-                self.undecided.push(across::Reply {
-                    work,
-                    older,
-                    bytes: answer,
-                    way,
-                    span,
-                    complaint,
-                });
+                self.undecided.push(across::Reply { work, bytes: answer, way, span, complaint });
                 Ok(())
             }
             Due::Timeout(request, millis) => {

@@ -17,7 +17,7 @@ use super::audience::Audience;
 use super::guards::Guard;
 use super::lock_set::LockSet;
 use super::locks::{BatchId, Call};
-use crate::check::model::database::{Bytes, Place, payload};
+use crate::check::model::database::{Bytes, Place};
 use crate::check::model::permissions::{Denial, User};
 use crate::generate::{Command, script, spec_of};
 
@@ -50,8 +50,6 @@ pub(super) struct Request {
     pub(super) limits: Option<Limits>,
     /// Whether the log has it as FUNCTION VIA, so that it may repeat a change through another node.
     pub(super) may_repeat: bool,
-    /// Whether it is a script that runs below the level of documents.
-    pub(super) lacks_documents: bool,
 }
 
 /// What a script may run out of.
@@ -78,15 +76,7 @@ impl Request {
     }
 
     pub(super) fn of(spec: &'static Spec, keyspace: u8, words: Command) -> Self {
-        Self {
-            spec,
-            keyspace,
-            words,
-            user: None,
-            limits: None,
-            may_repeat: false,
-            lacks_documents: false,
-        }
+        Self { spec, keyspace, words, user: None, limits: None, may_repeat: false }
     }
 
     /// The command within the logged arguments of FUNCTION VIA.
@@ -219,7 +209,6 @@ impl Request {
             let guard = Guard::decode(reader.take(reader.len())?);
             let aborts_astray = level >= 12;
             let undoes_by_writing = level < 14;
-            self.lacks_documents = level < 16;
             self.limits =
                 Some(Limits { steps, is_full, aborts_astray, undoes_by_writing, guard, may_leave });
             self.user = (!rules.is_empty()).then(|| Rc::new(User::new(rules)));
@@ -245,15 +234,6 @@ impl Work {
     pub(super) fn is_reading_transaction(&self) -> bool {
         let reads = |it: &Request| !it.spec.has(WRITE) && !it.spec.runs_script();
         self.is_transaction && self.requests.iter().all(reads)
-    }
-
-    /// The same below the level of documents, if one of its scripts would notice that.
-    pub(super) fn without_documents(&self) -> Option<Self> {
-        let scripts = self.requests.iter().filter(|it| it.spec.runs_script());
-        let mut calls = scripts.filter_map(|it| script::unwrap(it.args())).flatten();
-        let mut older = calls.any(needs_documents).then(|| self.clone())?;
-        older.requests.iter_mut().for_each(|it| it.lacks_documents = true);
-        Some(older)
     }
 
     /// The keys that it names.
@@ -417,13 +397,6 @@ pub(crate) fn is_flush(operation: &[u8]) -> bool {
         Ok(Operation::Finish(_, calls)) => calls.iter().any(|it| flushes(&it.request)),
         _ => false,
     }
-}
-
-/// Whether it is a `JSON.` command, or the RESTORE of a document.
-pub(super) fn needs_documents(words: &[Bytes]) -> bool {
-    let name = words[0].to_ascii_lowercase();
-    let has_document = words.get(3).is_some_and(|it| it.starts_with(payload::DOCUMENT));
-    name.starts_with(b"json.") || name == b"restore" && has_document
 }
 
 /// A command for people.

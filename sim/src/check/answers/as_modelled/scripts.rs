@@ -2,7 +2,7 @@
 
 use driftless_core::command::spec::flag;
 
-use super::request::{Request, Work, needs_documents};
+use super::request::{Request, Work};
 use super::state::{Site, State};
 use crate::check::model::database::{Answer, Bytes, Value};
 use crate::excuse::Excuse;
@@ -50,9 +50,6 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     let replies: Result<Vec<_>, _> = calls
         .into_iter()
         .map(|words| {
-            if request.lacks_documents && words[0].to_ascii_lowercase().starts_with(b"json.") {
-                return unknown(body);
-            }
             let error = abort((request, body), words, site);
             let may_leave = request.limits.is_some_and(|limits| limits.may_leave);
             let is_locked = error.is_none() && meets_lock(state, (request, body), words, site);
@@ -129,11 +126,7 @@ fn call(
             None if *lacks_room && call.spec.has(flag::DENYOOM) => Answer::Error("OOM"),
             None => {
                 *lacks_room &= !call.spec.has(flag::WRITE);
-                if script.lacks_documents && needs_documents(words) {
-                    failed_restore(state, &call, site)
-                } else {
-                    state.run_one(&call, site, state.skew).in_protocol(false).clone()
-                }
+                state.run_one(&call, site, state.skew).in_protocol(false).clone()
             }
         },
     };
@@ -146,25 +139,6 @@ fn call(
         (Calling::Caught, Answer::Error(error)) => Ok(Answer::Text(vec![error.into()])),
         (Calling::Caught, answer) if answer.may_be_error() => Ok(Answer::Any),
         (_, answer) => Ok(answer),
-    }
-}
-
-/// What a script keeps of a command of a later level. `Err` ends the script.
-fn unknown(body: &Body) -> Result<Answer, &'static str> {
-    const UNKNOWN: &str = "ERR Unknown Redis command";
-    match body.calling() {
-        Calling::Protected => Ok(Answer::Error(UNKNOWN)),
-        Calling::Raising => Err(UNKNOWN),
-        Calling::Caught => Ok(Answer::Text(vec![UNKNOWN.into()])),
-        Calling::Checked => Err("ERR Invalid command"),
-    }
-}
-
-/// The reply to the RESTORE of a document below its level. Other errors come first.
-fn failed_restore(state: &State, call: &Request, site: Site<'_>) -> Answer {
-    match state.clone().run_one(call, site, state.skew) {
-        error @ Answer::Error(_) => error,
-        _ => Answer::Error("ERR Bad data format"),
     }
 }
 

@@ -10,7 +10,7 @@ use super::aborts::Abort;
 use super::fits::Way;
 use super::judge::{Floors, array_of};
 use super::logins;
-use super::request::{Limits, Request, Work, needs_documents};
+use super::request::{Limits, Request, Work};
 use super::scripts::TOO_MANY_STEPS;
 use super::texts::Texts;
 use super::users::{Rights, Users};
@@ -22,10 +22,7 @@ use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::generate::body::Ending;
 use crate::generate::{Command, KEYSPACES, script};
-use crate::rare::Rare;
 use crate::rows::RowCounts;
-
-const NOT_UPGRADED: &str = "ERR this command needs `driftless ring upgrade` first";
 
 /// What is left to check of an answer.
 #[derive(Debug)]
@@ -67,10 +64,6 @@ pub(super) struct Session {
     pub(super) must_cross: bool,
     /// Whether some keyspace is eventual, so that FLUSHALL joins no transaction.
     pub(super) has_eventual: bool,
-    /// Whether that also goes for patterns, undeclared keys and commands on all keys.
-    pub(super) has_no_limits: bool,
-    /// Whether its engine may go by a level without documents.
-    pub(super) may_lack_documents: bool,
     pub(super) connection: Connection,
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
@@ -93,8 +86,7 @@ impl Default for Session {
             may_be_full: false,
             must_cross: false,
             has_eventual: false,
-            has_no_limits: false,
-            may_lack_documents: false,
+
             user: "default".into(),
             connection,
             watched: Vec::new(),
@@ -177,12 +169,6 @@ impl Session {
             }
             _ if is_error(answer, &REFUSALS)
                 || self.is_misplaced(&request, answer, partitionings) =>
-            {
-                Due::Refused(vec![request])
-            }
-            _ if self.may_lack_documents
-                && needs_documents(words)
-                && Rare::DocumentAboveLevel.count_if(is_error(answer, &[NOT_UPGRADED])) =>
             {
                 Due::Refused(vec![request])
             }
@@ -304,8 +290,8 @@ impl Session {
         let is_atomic = is_joined
             || matches!(request.spec.scope, Scope::Read | Scope::Write)
             || request.spec.name == "swapdb";
-        let may_cross = request.names_its_keys() && !request.keys().is_empty()
-            || self.has_no_limits && request.spec.name != "swapdb";
+        let may_cross =
+            request.names_its_keys() && !request.keys().is_empty() || request.spec.name != "swapdb";
         answer.starts_with(b"-")
             && !(self.must_cross && may_cross)
             && partitionings.iter().any(|partitioning| {
@@ -328,7 +314,7 @@ impl Session {
                 Excuse::ScriptNearLimit.count_if(!matches!(body.ending(), Ending::Never));
                 true
             }
-            _ if self.has_no_limits || !is_error(answer, &["CROSSSLOT"]) => false,
+            _ if self.must_cross || !is_error(answer, &["CROSSSLOT"]) => false,
             Some((_, calls)) => {
                 calls.iter().filter_map(|it| request.call(it)).any(|it| is_unnamed(&it))
             }

@@ -184,10 +184,6 @@ impl<'r> Client<'r> {
         self.seat.round
     }
 
-    pub(super) fn has_older_node(&self) -> bool {
-        self.seat.server.is_older.load(Ordering::SeqCst)
-    }
-
     fn is_harmed(&self) -> bool {
         lock(self.seat.tally).is_harmed()
     }
@@ -233,8 +229,7 @@ impl<'r> Client<'r> {
     ) -> Option<Excuse> {
         let Seat { round, node, is_eventual, .. } = *self.seat;
         let in_failure = round.met_failure(begun, Instant::now());
-        let in_upgrade = round.stops_older.load(Ordering::SeqCst);
-        let lacks_value = in_upgrade || (in_failure && round.is_sharded.load(Ordering::SeqCst));
+        let lacks_value = in_failure && round.is_sharded.load(Ordering::SeqCst);
         let is_isolated = round.isolated.get() == Some(&node);
         let is_dropped = error.is_connection_dropped() && round.failure.get().is_some();
         Some(match (name, code) {
@@ -242,14 +237,12 @@ impl<'r> Client<'r> {
             ("PUBLISH", "UNKNOWN") if in_failure => Excuse::MessageInFailure,
             ("SUBSCRIBE" | "PSUBSCRIBE", "") if is_dropped => Excuse::MessageInFailure,
             (_, "UNKNOWN") if is_eventual && in_failure => Excuse::EventualWriteInFailure,
-            (_, "UNKNOWN") if is_eventual && in_upgrade => Excuse::OlderRelease,
             _ if is_eventual && is_isolated && details.contains("No replica of the partition") => {
                 Excuse::NoEventualReplica
             }
             (READ_BETWEEN_WRITES, _) if lacks_value && details.contains("was written since") => {
                 Excuse::OvertakenRead
             }
-            _ if REFUSALS.contains(&code) && self.has_older_node() => Excuse::OlderRelease,
             _ => return None,
         })
     }

@@ -10,7 +10,6 @@ pub(super) enum Excuse {
     EventualWriteInFailure,
     NoEventualReplica,
     FurtherCopies,
-    OlderRelease,
     WatchAcrossCutover,
     AmbiguousTime,
 }
@@ -45,10 +44,6 @@ impl Excuse {
             Self::AmbiguousTime => {
                 "A restore warned of writes that it left out, because a leader's clock had stepped \
                  back across its time. The log does not show whether that clock was right."
-            }
-            Self::OlderRelease => {
-                "In a rolling upgrade, a node before 0.5.0 refused a command, ended a pop \
-                 early, or stopped with an eventual write in flight. That release cannot change."
             }
             Self::FurtherCopies => {
                 "A full cache evicted keys for the copies that a drain puts on the other \

@@ -140,7 +140,7 @@ impl Nodes {
     /// Starts a node that is down, and waits only until it listens.
     pub(super) fn spawn(&mut self, at: usize) {
         let io_threads = self.launch.io_threads;
-        if io_threads > 0 && !self.servers[at].is_older.load(Ordering::SeqCst) {
+        if io_threads > 0 {
             self.cluster.set_variable(at, "DRIFTLESS_IO_THREADS", &io_threads.to_string());
         }
         self.cluster.restart(at);
@@ -164,8 +164,6 @@ impl Nodes {
     /// Stops a node by SIGTERM.
     pub(crate) fn stop(&mut self, at: usize) -> Result<(), Failure> {
         self.servers[at].set_serving(false);
-        let is_older = self.servers[at].is_older.load(Ordering::SeqCst);
-        self.round.stops_older.fetch_or(is_older, Ordering::SeqCst);
         self.round.stops_node.store(true, Ordering::SeqCst);
         match self.cluster.stop(at) {
             Some(0) => Ok(()),
@@ -228,7 +226,6 @@ impl Nodes {
     /// Gives a node the program under test for its next start.
     pub(super) fn install_program(&mut self, at: usize) {
         self.cluster.set_program(at, self.launch.program.path());
-        self.servers[at].is_older.store(false, Ordering::SeqCst);
     }
 
     pub(super) fn program(&self) -> &Path {
@@ -317,7 +314,6 @@ impl Nodes {
             self.set_flags(at, &format!("--node-num {} {flags} {}", at + 1, self.launch.flags));
             if let Some(older) = &self.launch.older {
                 self.cluster.set_program(at, older);
-                self.servers[at].is_older.store(is_before_0_5(older)?, Ordering::SeqCst);
             }
         }
         self.start(&all);
@@ -376,10 +372,4 @@ pub(super) fn save(program: &Path, node: SocketAddr) -> Result<Vec<u8>, Failure>
         return Err(String::from_utf8_lossy(&output.stderr).trim().into());
     }
     Ok(output.stdout)
-}
-
-/// Whether a program is of a release whose faults and missing features the verdicts excuse.
-fn is_before_0_5(program: &Path) -> Result<bool, Failure> {
-    let said = String::from_utf8(Command::new(program).arg("--version").output()?.stdout)?;
-    Ok((1..5).any(|minor| said.starts_with(&format!("driftless 0.{minor}."))))
 }

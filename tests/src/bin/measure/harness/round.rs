@@ -23,8 +23,6 @@ pub(super) struct Doors {
 /// A node as its clients see it.
 pub(super) struct Server {
     pub(super) doors: Doors,
-    /// Whether it runs a release before 0.5.0. Later ones need no excuses in an upgrade.
-    pub(super) is_older: AtomicBool,
     /// Counts starts and stops, so it is odd while the node serves.
     changes: AtomicU64,
 }
@@ -39,7 +37,7 @@ impl Server {
             grpc: cluster.grpc_address(at),
             peers: cluster.nodes_address(at),
         };
-        Arc::new(Self { doors, is_older: AtomicBool::new(false), changes: AtomicU64::new(0) })
+        Arc::new(Self { doors, changes: AtomicU64::new(0) })
     }
 
     /// A number that differs after each restart. `None` while the node is down.
@@ -68,8 +66,6 @@ pub(super) struct Round {
     pub(super) reshardings: AtomicU64,
     /// Whether a node was stopped by SIGTERM.
     pub(super) stops_node: AtomicBool,
-    /// Whether a node of a release before 0.5.0 was stopped.
-    pub(super) stops_older: AtomicBool,
     /// Whether a clock has stepped back, in this round or an earlier one.
     pub(super) has_stepped_back: AtomicBool,
     /// Whether there are more nodes than a partition has replicas.

@@ -66,9 +66,7 @@ pub(crate) fn run(arguments: &Routine) -> Result<(), Failure> {
     all.retain(|it| arguments.conditions.size_mb.is_none() || it.capacity().is_none());
     let configurations = chosen.map_or(all, |it| vec![it]);
     for (configuration, kinds) in configurations.iter().flat_map(|it| arguments.runs(it)) {
-        // A scan needs a read-only target, which the older release lacks.
-        let fits = |events: &[Event]| kinds != [Kind::Scan] || !events.contains(&Event::Upgrade);
-        for events in sequences.iter().filter(|events| fits(events)) {
+        for events in sequences {
             println!("\n{configuration}{}", arguments.conditions);
             let older = older.clone().filter(|_| events.contains(&Event::Upgrade));
             let launch = Launch {

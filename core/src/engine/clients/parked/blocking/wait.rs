@@ -61,7 +61,7 @@ impl Homes {
                 let awaited = [home.expect("the command names a key")].into();
                 Ok(Self { awaited, is_across: false })
             }
-            Err(_) if across::is_offered(client, context.ring) => {
+            Err(_) if across::is_offered(client) => {
                 let keys = awaited_keys(spec, args).map(|name| Key { keyspace, name });
                 let homes: BTreeSet<_> = keys.map(|key| partitioning.home_of(key)).collect();
                 Ok(Self { awaited: homes.into_iter().collect(), is_across: true })

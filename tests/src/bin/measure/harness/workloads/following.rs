@@ -37,8 +37,6 @@ struct Migration {
     source: RedisServer,
     full: Option<FullSource>,
     follower: Child,
-    /// False beside nodes of a release before 0.5.0, some of which cannot be made read-only.
-    is_read_only: bool,
 }
 
 impl Drop for Migration {
@@ -77,11 +75,10 @@ impl Following {
         let connection = &mut open(&source)?;
         (0..KEYS).try_for_each(|key| write(connection, key, KEYS - key))?;
         let full = self.limit.map(|limit| FullSource::start(&source, limit)).transpose()?;
-        let is_read_only = !client.has_older_node();
         let mut follower = self.tool("follow", &source, client.address());
-        follower.args(self.is_scan.then_some("--scan")).args(is_read_only.then_some("--read-only"));
+        follower.args(self.is_scan.then_some("--scan")).arg("--read-only");
         let follower = follower.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        let mut migration = Migration { source, full, follower, is_read_only };
+        let mut migration = Migration { source, full, follower };
         match self.limit {
             Some(_) => self.copy_under_load(&mut migration, client.address())?,
             None => self.await_equality(&mut migration, client.address())?,
@@ -146,7 +143,7 @@ impl Following {
             Some(full) => full.stop_writer()?,
             None => self.await_equality(&mut migration, node)?,
         }
-        self.check_status(node, migration.is_read_only)?;
+        self.check_status(node, true)?;
         succeed(self.tool("follow", &migration.source, node).arg("--finish"))?;
         if !migration.follower.wait()?.success() {
             return Err("the follower has failed at the cutover".into());
@@ -183,9 +180,6 @@ impl Workload for Following {
             return;
         }
         client.repeat(|client| {
-            if !migration.is_read_only {
-                return client.ask("EXISTS", "counter:0");
-            }
             let is_taken =
                 client.call("SET", |node| match cmd("SET").arg(&["own", "1"]).exec(node) {
                     Err(error) if error.code() == Some("READONLY") => Ok(false),

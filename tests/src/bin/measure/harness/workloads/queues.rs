@@ -13,7 +13,6 @@ use redis::{from_redis_value, parse_redis_value, pipe};
 use super::ledger::Jobs;
 use super::{Answer, Client, Workload};
 use crate::harness::client::Failed;
-use crate::harness::excuses::Excuse;
 use crate::table::pause;
 
 const PRODUCER: usize = 0;
@@ -126,7 +125,6 @@ fn work_off_backlog(client: &mut Client<'_>) {
         least -= 1;
         match client.ask("BLPOP", (&key, TIMEOUT_S))? {
             Some(()) => (),
-            None if client.has_older_node() => client.excuse(Excuse::OlderRelease),
             None => client.harm("BLPOP returns nil for a list with elements"),
         }
         Ok(())

@@ -31,10 +31,6 @@ pub(super) struct Restores {
 
 impl Restores {
     fn undo_a_mistake(&self, client: &mut Client<'_>) -> Answer {
-        if client.has_older_node() {
-            client.excuse(Excuse::OlderRelease);
-            return Ok(());
-        }
         let mut expected = names();
         let later = client.draw(KEYS);
         let mut mistake = pipe();
@@ -43,9 +39,7 @@ impl Restores {
         }
         client.send::<()>("DEL", mistake.set(&expected[later], "later").ignore())?;
         "later".clone_into(&mut expected[later]);
-        if !self.restore(client)? {
-            return Ok(());
-        }
+        self.restore(client)?;
         let found: Vec<Option<String>> = client.ask("MGET", names())?;
         if let Some((found, due)) =
             found.iter().zip(&expected).find(|it| it.0.as_ref() != Some(it.1))
@@ -55,15 +49,15 @@ impl Restores {
         Ok(())
     }
 
-    /// Runs the program of the client's node. Returns false after an excused failure.
-    fn restore(&self, client: &mut Client<'_>) -> Answer<bool> {
+    /// Runs the program of the client's node.
+    fn restore(&self, client: &mut Client<'_>) -> Answer {
         let info: redis::InfoDict = client.ask("INFO", "server")?;
         let program = format!("/proc/{}/exe", info.get::<u32>("process_id").unwrap_or_default());
         let time = calendar::show(self.time.expect("the round was prepared"));
         let port = client.address().port().to_string();
         let round = client.round();
         let mut is_ambiguous = false;
-        let is_done = client.call("restore", |_| {
+        client.call("restore", |_| {
             let mut command = Command::new(program);
             command.args([
                 "restore",
@@ -75,9 +69,8 @@ impl Restores {
                 &port,
             ]);
             let output = command.output()?;
-            // Nodes of the older release give no files.
-            if output.status.success() || round.stops_older.load(Ordering::SeqCst) {
-                return Ok(output.status.success());
+            if output.status.success() {
+                return Ok(());
             }
             let said = [output.stdout, output.stderr].concat();
             let said = String::from_utf8_lossy(&said).into_owned();
@@ -89,16 +82,14 @@ impl Restores {
             let has_lost_count = said.contains("could not be asked may have evicted keys")
                 && (round.stops_node.load(Ordering::SeqCst) || round.failure.get().is_some());
             if is_ambiguous || has_evicted || has_lost_count {
-                return Ok(true);
+                return Ok(());
             }
             Err(RedisError::from((ErrorKind::Client, "it has failed", said)))
         })?;
-        if !is_done {
-            client.excuse(Excuse::OlderRelease);
-        } else if is_ambiguous {
+        if is_ambiguous {
             client.excuse(Excuse::AmbiguousTime);
         }
-        Ok(is_done)
+        Ok(())
     }
 }
 
