@@ -133,8 +133,6 @@ crate::tally::counted! {
         RepairAmidChanges,
         /// An eventual replica was amid a long change, or has lost its disk.
         ReplicaUnseen,
-        /// An undo fails for a flush that each partition has logged on its own.
-        FlushBeforeUpgrade,
         /// An undo fails for a burst of flushes, and some replica has got a snapshot.
         MovedAmidBurst,
         /// A final test of blocked clients was too slow, or met an election or a new life.

@@ -322,7 +322,7 @@ impl Cluster {
         self.wait_until_listening(at);
     }
 
-    /// Waits until a node says that another one may stop. Releases before 0.5.0 cannot say that.
+    /// Waits until a node says that another one may stop.
     pub fn await_caught_up(&self, at: usize) {
         let status = || get(self.http_address(at), "/health/caught-up").status;
         until("the node is caught up", || matches!(status(), 200 | 404).then_some(()));

@@ -123,8 +123,7 @@ pub fn encode(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, op: &mut Vec<u8>
     }
 }
 
-/// Like [`encode`], for a write that may build `most` bytes, rounded down to a power of two. It
-/// needs [`crate::ring::Level::BOUNDED`].
+/// Like [`encode`], for a write that may build `most` bytes, rounded down to a power of two.
 #[inline(always)]
 pub fn encode_bounded(
     spec: &Spec,

@@ -1,5 +1,5 @@
 //! Bounds the memory of the large commands that other nodes forward here without a permit. They do
-//! so if they run a release before 0.6, or have so much memory that the command is not large there.
+//! so if they have so much memory that the command is not large there.
 //!
 //! Each node may always send a command of its part of the links' share. For a larger one, the first
 //! piece decides. Without room, its partition refuses it at once, and its other pieces are skipped.

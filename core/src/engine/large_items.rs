@@ -148,10 +148,9 @@ impl LargeItems {
     }
 }
 
-/// Whether another node runs, and has an allowance.
+/// Whether another node runs.
 fn answers(node: NodeId, context: &Context<'_>) -> bool {
-    let has_allowance = context.peers.level(node).is_some();
-    context.begun && has_allowance && context.seems_alive(node)
+    context.begun && context.seems_alive(node)
 }
 
 /// Reports the large items that this engine holds, whether or not any permit covers them.

@@ -403,7 +403,6 @@ impl Meter {
         let repeat_after = if room.excess() > 0 { soon } else { REPEAT_EVERY };
         self.reports += 1;
         let serial = Serial { life: context.life, number: self.reports };
-        let reads = |node| peers.level(node).is_some();
         for peer in peers.peers().iter().filter(|peer| peer.alive && peer.contact.is_open()) {
             let knows = |told: &Told| {
                 told.life == peer.life
@@ -411,7 +410,7 @@ impl Meter {
                     && !is_news(&room, &told.room)
                     && room.used.memory.abs_diff(told.room.used.memory) < step
             };
-            if context.begun && reads(peer.node) && !self.told.get(&peer.node).is_some_and(knows) {
+            if context.begun && !self.told.get(&peer.node).is_some_and(knows) {
                 self.told.insert(peer.node, Told { room, life: peer.life, at: now });
 
                 message::send(

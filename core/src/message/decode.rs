@@ -346,7 +346,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         disk: None,
         lives: None,
     };
-    // The flags are left out unless one is set, since release 0.2 knows none.
+    // The flags are left out unless one is set.
     if reader.is_empty() {
         return Ok(heartbeat);
     }

@@ -51,7 +51,7 @@ pub(crate) enum Eventual<'a> {
     Synced(Synced),
 }
 
-/// Precedes the replies to forwarded writes. Needs [`crate::ring::Level::RELEASE_0_5`].
+/// Precedes the replies to forwarded writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Synced {
     /// The last write of the receiver in a batch, as in its [`Command`].

@@ -64,7 +64,7 @@ const MOST: usize = 1 << 30;
 const HEADER: usize = 12;
 
 /// No frame begins with these bytes. [`crate::Turn::receive`] stops before them, so that drivers
-/// can change the encoding of a connection. They need [`crate::ring::Level::RELEASE_0_3`].
+/// can change the encoding of a connection.
 pub const END_OF_FRAMES: [u8; 8] = *b"\0\0\0\0DRFT";
 
 /// The checksum of a frame.
@@ -76,13 +76,13 @@ fn check(body: &[u8]) -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
     Heartbeat(Heartbeat<'a>),
-    /// The limits of the sender's node, and what it uses. Nodes before 0.5 know no serial.
+    /// The limits of the sender's node, and what it uses. Release 0.7.0 may omit the serial.
     Room(Occupancy, Option<Serial>),
     /// From a follower that is out of disk.
     DiskShare(DiskShare),
     /// From a leader: its partition cannot commit without a node that is out of disk.
     NeedsDisks(PartitionId),
-    /// About the turn of a large item. Nodes before 0.6 get none.
+    /// About the turn of a large item.
     Permit(Permit),
     /// A frame for a node that the sender does not reach directly. The receiver forwards it.
     Relay(Relay<'a>),
@@ -114,7 +114,7 @@ pub(crate) enum Message<'a> {
         life: Life,
         pairs: &'a [u8],
     },
-    /// The same pairs for those that the receiver does not hold. Nodes before 0.5 get none.
+    /// The same pairs for those that the receiver does not hold.
     Leading(&'a [u8]),
     AppendEntries(AppendEntries<'a>),
     AppendReply(AppendReply),
@@ -167,7 +167,7 @@ pub(crate) enum Message<'a> {
     Audience(AudienceReport<'a>),
     /// The sender has missed a [`Message::Audience`], and asks for a whole one.
     AskAudience,
-    /// For `cluster-wide-clients`. Nodes before 0.7 get none.
+    /// For `cluster-wide-clients`.
     Clients(AboutClients<'a>),
     /// From another engine of this node: messages in channels were lost.
     MessagesLost,
@@ -193,7 +193,7 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) lives: Option<LivesReport>,
     /// Its disk has not answered for too long.
     pub(crate) stalled: bool,
-    /// From the level of release 0.5 on.
+    /// Release 0.7.0 omits it before the founding.
     pub(crate) disk: Option<DiskReport>,
     /// It hears the receiver.
     pub(crate) hears: bool,
@@ -403,7 +403,7 @@ pub(crate) enum Fate {
     /// The attempt ends before this command: an earlier one was lost.
     Gap,
     /// A write of level `local` is on the leader's disk, and its reply is OK. The bytes are the
-    /// index of its entry. Needs [`crate::ring::Level::RELEASE_0_4`].
+    /// index of its entry.
     Early,
     /// The command takes long, and the leader is still at it.
     Running,

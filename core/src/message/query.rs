@@ -86,11 +86,10 @@ pub(crate) enum Question<'a> {
         /// Whether its node wants to know the versions of its writes.
         wants_authors: bool,
     },
-    /// How far the entries of a term are committed, once the fate of this one is decided. Needs
-    /// [`crate::ring::Level::RELEASE_0_4`].
+    /// How far the entries of a term are committed, once the fate of this one is decided.
     Kept { term: Term, index: Index },
     /// To all replicas of an eventual partition: which of them have the dots of an actor on disk,
-    /// up to this one. Needs [`crate::ring::Level::RELEASE_0_5`].
+    /// up to this one.
     Holds(Dot),
     /// A step of a backup.
     Backup(BackupQuestion),
@@ -122,7 +121,7 @@ impl Question<'_> {
 }
 
 /// The place of a blocked client in the queues of a partition. Its engine keeps it for later
-/// leaders. Needs [`crate::ring::Level::RELEASE_0_5`].
+/// leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(crate) partition: PartitionId,
@@ -241,7 +240,7 @@ fn take_place(reader: &mut Reader<'_>) -> Result<(Instant, Option<u64>), Malform
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UserList<'a> {
     pub(crate) as_of: Index,
-    /// The term of that entry. Below [`crate::ring::Level::RELEASE_0_3`], other nodes get none.
+    /// The term of that entry. Release 0.7.0 omits it before the founding.
     pub(crate) term: Option<Term>,
     pub(crate) digest: u128,
     /// Whether it comes from a replica, and not from a copy of another engine.

@@ -21,7 +21,7 @@ pub(crate) enum Order<'a> {
     Probe,
     /// To the coordinator: a participant waits for [`Order::Finish`].
     Remind { batch: BatchId, participant: PartitionId },
-    /// Answers that: the batch still runs. It needs the level of release 0.4.
+    /// Answers that: the batch still runs.
     Continue { batch: BatchId },
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct PeerDisk {
 }
 
 impl PeerDisk {
-    /// Takes a heartbeat. Below the level of release 0.5, it says only whether the disk is stalled,
+    /// Takes a heartbeat. Before the founding, release 0.7.0 says only whether the disk is stalled,
     /// and a slow disk is so only for the end of each sync.
     pub(crate) fn note(
         &mut self,

@@ -1,12 +1,10 @@
-//! The levels of the protocol. They let nodes of several releases share a cluster.
+//! The levels of the protocol. They let this release share a cluster with the one before it.
 //!
 //! Each node announces the highest level that it speaks. The ring holds the level of the cluster.
-//! It rises only once all members speak the new level: up to that of release 0.3 when a feature
-//! first needs that, and further only by `RING UPGRADE`.
+//! It rises to [`Level::LOWEST`] by itself, and further only by `RING UPGRADE`, once all members
+//! speak the new level. Lower levels only tell how stored rings read, and how old entries replay.
 //!
 //! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
-//! Only the report of a node's room and the queries of backups go to each node that has announced
-//! their level. No node stores them, so limits and backups work without a rise.
 
 /// What each level adds, from level 1 on. A new level is one more row.
 const FEATURES: &[&str] = &[
@@ -44,15 +42,11 @@ impl Level {
     pub const SPOKEN: Self = Self(FEATURES.len() as u8);
     /// The level that the ring needs for eventual keyspaces.
     pub const EVENTUAL: Self = Self::of("eventual keyspaces");
-    /// The level from which each write in a log has a bound on what it builds.
-    pub const BOUNDED: Self = Self::of("bounded writes");
     /// The level at which nodes may demand proofs of a secret, and hash with a random one.
     pub const SECRETS: Self = Self::of("secrets of the cluster");
     /// From this level on, a resharding copies changes of large values and flushes as such. It also
     /// gives up if it cannot finish.
     pub const PATCHES: Self = Self::of("patches in reshardings");
-    /// The level that the ring needs for evictions. A node that speaks it reads reports of room.
-    pub const EVICTION: Self = Self::of("evictions");
     /// The level of bitmaps, cardinalities, places, `RESTORE` and the writes of Redis 8.
     pub const FURTHER_COMMANDS: Self = Self::of("further commands of Redis");
     /// The level that the ring needs for streams.
@@ -61,11 +55,11 @@ impl Level {
     pub const SCRIPTS: Self = Self::of("scripts");
     /// The level at which leaders list changed keys for `CLIENT TRACKING`.
     pub const TRACKING: Self = Self::of("tracked keys");
-    /// A node that speaks this level answers the queries of backups. The ring need not have it.
+    /// The last level of release 0.2.
     pub const BACKUPS: Self = Self::of("backups of one moment");
     /// The level of all operations, messages and parts of the ring that release 0.3 adds.
     pub const RELEASE_0_3: Self = Self::of("the features of 0.3");
-    /// The same for release 0.4. Only `RING UPGRADE` raises a cluster to it.
+    /// The same for release 0.4.
     pub const RELEASE_0_4: Self = Self::of("the features of 0.4");
     /// The same for release 0.5.
     pub const RELEASE_0_5: Self = Self::of("the features of 0.5");

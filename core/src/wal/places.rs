@@ -8,8 +8,12 @@ use alloc::collections::VecDeque;
 use super::record::Position;
 use crate::ids::{Index, Term};
 
+/// A run of several entries has at most this many bytes. That bounds the error of
+/// [`Places::bytes_after`], by which a leader paces a follower that is short of disk.
+const MOST_RUN_BYTES: u64 = 32 << 10;
+
 /// The entries of one partition that the segments hold, without gaps. This takes a few bytes for
-/// each segment and term, and none for an entry.
+/// each run, and none for an entry.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     runs: VecDeque<Run>,
@@ -43,7 +47,11 @@ impl Places {
     /// Adds an entry, which replaces those from its index on. It follows one of term `previous`.
     #[inline]
     pub(super) fn note(&mut self, entry: Placed, previous: Term) {
-        let joins = |run: &Run| run.term == entry.term && run.at.segment == entry.at.segment;
+        let joins = |run: &Run| {
+            run.term == entry.term
+                && run.at.segment == entry.at.segment
+                && self.bytes - run.bytes_before + entry.bytes <= MOST_RUN_BYTES
+        };
         if entry.index != self.last.next() || !self.runs.back().is_some_and(joins) {
             self.begin_run(entry, previous);
         }
@@ -129,6 +137,17 @@ mod tests {
         assert_eq!(terms(&places), [None, Some(1), Some(2), Some(4), Some(4), None, None]);
         let at = |index| places.run_of(Index(index)).map(|run| (run.at.segment, run.at.offset));
         assert_eq!([5, 6, 7, 8].map(at), [Some((1, 0)), Some((3, 4)), Some((3, 4)), None]);
+    }
+
+    #[test]
+    fn a_large_entry_is_not_spread_over_its_neighbours() {
+        let mut places = Places::default();
+        for (index, bytes) in (1..).zip([100, 100, 1_000_000, 100, 100]) {
+            let at = Position { segment: 1, offset: index };
+            places.note(Placed { at, term: Term(1), index: Index(index), bytes }, Term(1));
+        }
+        let after = [1, 2, 3, 4].map(|index| places.bytes_after(Index(index)));
+        assert_eq!(after, [1_000_300, 1_000_200, 200, 100]);
     }
 
     #[test]

@@ -306,7 +306,7 @@ pub(super) mod tests {
                 grace_s: 10,
                 last_node: 4,
                 has_first: true,
-                level: Level::EVENTUAL,
+                level: Level::LOWEST,
                 eventual: KeyspaceSet(9),
             },
             admission: Admission { proof: 6, number: 7, refused: false },

@@ -3,7 +3,7 @@
 
 use super::names::word;
 
-/// The words of a member. Releases before 0.7.0 have none, and long names may leave no room.
+/// The words of a member. Long names may leave no room for them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Announced {
     pub(crate) tls: Option<TlsUse>,

@@ -80,7 +80,6 @@ impl Clients<'_> {
             let machine = &machines.nodes[other];
             let mut threads = (0..machine.threads.len()).map(times);
             !machine.retiring
-                && !machine.alone
                 && machine.threads.iter().all(|it| it.worker.slow_until <= since)
                 && threads.all(|it| it.is_some_and(|it| it.born.max(it.outdated) < since))
                 && self.are_near(other, node, since)

@@ -321,6 +321,41 @@ fn banned_words_are_absent() {
     report("banned", &wrong);
 }
 
+/// Where a level below the lowest one may be named: stored data is read or replayed there.
+const READERS_OF_OLD_DATA: &[&str] = &[
+    "core/src/command/",
+    "core/src/offline/",
+    "core/src/ring/",
+    "node/src/disk/",
+    "node/src/offline/",
+];
+
+/// These files recognise a peer that is too old, in order to refuse it.
+const DOORKEEPERS: &[&str] = &["node/src/gossip.rs", "node/src/link/"];
+
+#[test]
+fn only_readers_of_old_data_name_an_old_level() {
+    const CURRENT: [&str; 4] = ["::LOWEST", "::SPOKEN", "::RELEASE_0_7", "::RELEASE_0_8"];
+    const OF_LOGS: [&str; 5] = ["::TRACE", "::DEBUG", "::INFO", "::WARN", "::ERROR"];
+    let mut wrong = Vec::new();
+    for source in sources(&["core/src", "node/src"]) {
+        let path = source.path.display().to_string();
+        let is_in = |places: &[&str]| places.iter().any(|start| path.starts_with(start));
+        for (line, text) in source.shipped_uses("Level") {
+            let name = &text["Level".len()..];
+            let is_constant =
+                name.strip_prefix("::").is_some_and(|it| it.starts_with(char::is_uppercase));
+            let is_allowed = is_in(READERS_OF_OLD_DATA)
+                || CURRENT.iter().chain(&OF_LOGS).any(|it| name.starts_with(it))
+                || is_in(DOORKEEPERS) && name.starts_with("::FIRST");
+            if is_constant && !is_allowed {
+                wrong.push(format!("{path}:{line}: {text}"));
+            }
+        }
+    }
+    report("levels that no running cluster has", &wrong);
+}
+
 #[test]
 fn no_test_is_skipped_or_sleeps() {
     // These are split so that this file does not match itself.

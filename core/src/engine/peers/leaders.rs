@@ -55,8 +55,7 @@ impl Announcer {
         let peers = &*context.peers;
         let mut before = core::mem::take(&mut self.told);
         let in_contact = peers.peers().iter().filter(|it| it.contact.is_open()).map(|it| it.node);
-        let listens = |node| peers.connected(node) && peers.level(node).is_some();
-        for node in in_contact.filter(|node| listens(*node)) {
+        for node in in_contact.filter(|node| peers.connected(*node)) {
             let mut pairs = Vec::new();
             for replica in led.iter().filter(|it| it.base.raft().followers().all(|it| it != node)) {
                 put_u32(&mut pairs, replica.base.id.0);

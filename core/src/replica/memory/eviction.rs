@@ -115,10 +115,8 @@ impl Eviction {
             node,
             room: *room,
         });
-        let is_fresh = |node| {
-            context.peers.rooms.is_fresh(node, context.now.mono, &context.config.timing)
-                || context.level_of(node).is_none()
-        };
+        let is_fresh =
+            |node| context.peers.rooms.is_fresh(node, context.now.mono, &context.config.timing);
         let is_up_to_date = |node| self.goes_on_for(node) || self.has_evicted(base, node, context);
         let counts = |&Demand { bytes, node, .. }: &Demand| {
             bytes > 0

@@ -49,8 +49,6 @@ pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
 }
 
 /// `GET /health`, `GET /health/ready`: whether this node serves any keys.
-///
-/// Its variants are queries and no routes, so that one probe also fits older releases.
 pub(super) async fn ready(
     State(context): State<Arc<Context>>,
     RawQuery(query): RawQuery,

@@ -27,7 +27,6 @@ pub(super) struct HistoryQuery {
 pub(super) struct NodeSample {
     #[serde(flatten)]
     work: Sample,
-    /// Nodes of older releases report none.
     #[serde(flatten)]
     footprint: Option<Footprint>,
 }

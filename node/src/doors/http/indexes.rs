@@ -27,7 +27,6 @@ pub(super) fn problems(stats: &Stats) -> Vec<String> {
     problems
 }
 
-/// Nodes of older releases report none.
 fn of_node(stats: &Value) -> Vec<IndexFacts> {
     Vec::deserialize(&stats["indexes"]).unwrap_or_default()
 }

@@ -8,7 +8,7 @@
 //! **`FewMoves`**: no node is replaced within its grace period. If equal nodes only join, each
 //! takes its share and nothing else moves, unless a move is called off and begins anew.
 //!
-//! **`RaisedByOperator`**: a founded cluster rises above the level of release 0.3.0 only after a
+//! **`RaisedByOperator`**: a founded cluster rises above the level of the last release only after a
 //! client has sent `RING UPGRADE`. Finds `UseFinishesUpgrade`.
 //!
 //! Find: `ConfigNotSynced`, `OldPlanApplied`, `ZonesIgnored`, `NoGracePeriod`, `TableFromNothing`.

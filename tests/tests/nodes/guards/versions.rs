@@ -56,7 +56,7 @@ fn a_node_names_both_versions_once_for_each_that_it_meets() {
     let peers = [
         (handshake(4), "protocol 4".to_owned(), "upgrade that node"),
         (handshake(VERSION + 1), format!("protocol {}", VERSION + 1), "upgrade this node"),
-        (hello(Level::FIRST), "release 0.1".to_owned(), "upgrade that node"),
+        (hello(Level::FIRST), "a release before 0.7.0".to_owned(), "upgrade that node"),
         (hello(later), format!("at level {}", later.0), "upgrade this node"),
     ];
     for (bytes, theirs, advice) in &peers {

@@ -14,16 +14,16 @@ use driftless_tests::ring;
 use redis::{Commands as _, Connection, FromRedisValue, RedisResult, Value, cmd};
 use sha1_smol::Sha1;
 
-use crate::releases::{KEYSPACES, Unpacked, keys, load, run};
+use crate::releases::{KEYSPACES, NEWEST, RISEN, Unpacked, await_format, keys, load, open, run};
 use crate::restore;
 
 /// The lists show a longer value by its hash.
 const LONGEST_VALUE: usize = 500;
-const NEWEST_FORMAT: u32 = 21;
 
-/// Compares all nodes, and again after `ring upgrade` and a crash. Returns the running nodes.
-pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) -> Cluster {
-    check_with(unpacked, nodes, &[], format, expected)
+/// Compares all nodes once they have risen by themselves, and again after `ring upgrade` and a
+/// crash. Returns the running nodes.
+pub(super) fn check(unpacked: &Unpacked, nodes: usize, expected: &str) -> Cluster {
+    check_with(unpacked, nodes, &[], expected)
 }
 
 /// The same for nodes that need flags.
@@ -31,28 +31,20 @@ pub(super) fn check_with(
     unpacked: &Unpacked,
     nodes: usize,
     flags: &[&str],
-    format: u32,
     expected: &str,
 ) -> Cluster {
-    let mut cluster = Cluster::start_on(Some(&unpacked.0), nodes, flags);
-    let check_nodes = |cluster: &Cluster, format: u32| {
-        for at in 0..cluster.len() {
-            assert_eq!(contents(cluster, at), expected, "at node {}", at + 1);
-            let identity = fs::read_to_string(cluster.data_dir(at).join("node.toml")).unwrap();
-            assert!(identity.starts_with(&format!("format = {format}\n")), "{identity}");
-            let notes = get(cluster.http_address(at), "/status").json()["notes"].to_string();
-            assert_eq!(
-                notes.contains("`driftless ring upgrade`"),
-                format < NEWEST_FORMAT,
-                "{notes}"
-            );
-        }
+    let check_node = |cluster: &Cluster, at: usize, (level, format): (u64, u32)| {
+        assert_eq!(contents(cluster, at), expected, "at node {}", at + 1);
+        await_format(cluster, at, format);
+        assert_eq!(ring::number(cluster, "level"), level);
+        let notes = get(cluster.http_address(at), "/status").json()["notes"].to_string();
+        assert_eq!(notes.contains("`driftless ring upgrade`"), level < NEWEST.0, "{notes}");
     };
-    check_nodes(&cluster, format);
+    let mut cluster = open(unpacked, nodes, flags, |cluster, at| check_node(cluster, at, RISEN));
     ring::change(&cluster, &["upgrade"]);
-    (0..cluster.len()).for_each(|at| cluster.kill(at));
-    (0..cluster.len()).for_each(|at| cluster.restart(at));
-    check_nodes(&cluster, NEWEST_FORMAT);
+    (0..nodes).for_each(|at| cluster.kill(at));
+    (0..nodes).for_each(|at| cluster.restart(at));
+    (0..nodes).for_each(|at| check_node(&cluster, at, NEWEST));
     cluster
 }
 
@@ -182,10 +174,7 @@ impl Reader {
 
     fn indexes(&mut self) -> RedisResult<()> {
         cmd("SELECT").arg(0).exec(&mut self.node)?;
-        let names: BTreeSet<Vec<u8>> = match self.ask("FT._LIST", b"") {
-            Err(error) if error.to_string().contains("upgrade") => return Ok(()),
-            names => names?,
-        };
+        let names: BTreeSet<Vec<u8>> = self.ask("FT._LIST", b"")?;
         for name in names {
             let hits: Vec<Value> = self.ask("FT.SEARCH @ * NOCONTENT LIMIT 0 99", &name)?;
             let mut hits = hits[1..].to_vec();

@@ -14,7 +14,6 @@ use crate::releases::{KEYS, Unpacked, keys_at, sample};
 
 const ONE_NODE: &str = include_str!("../../../releases/0.5.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.5.0/three-nodes.txt");
-const FORMAT: u32 = 18;
 /// The logs of all samples end before this time.
 const WRITTEN_BY: WallTime = WallTime(1_798_858_900_000);
 
@@ -23,7 +22,7 @@ fn one_node_finishes_its_upgrade_and_keeps_its_flush() {
     let unpacked = Unpacked::new("0.5.0/one-node", &["one"]);
     let keeping = || fs::read_to_string(unpacked.0.join("node1/keeping.toml")).unwrap();
     let kept = keeping();
-    let cluster = check(&unpacked, 1, FORMAT, ONE_NODE);
+    let cluster = check(&unpacked, 1, ONE_NODE);
     assert_eq!(keeping(), kept);
     check_undo(&cluster, WRITTEN_BY, ONE_NODE);
 }
@@ -40,7 +39,7 @@ fn three_nodes_are_exported_finish_their_upgrade_and_keep_their_flush() {
     let nodes = ["data/cluster/node1", "data/cluster/node2", "data/cluster/node3"];
     let unpacked = Unpacked::new("0.5.0/three-nodes", &nodes);
     assert_eq!(exported(&unpacked, &["node1", "node2", "node3"]), THREE_NODES);
-    let cluster = check(&unpacked, 3, FORMAT, THREE_NODES);
+    let cluster = check(&unpacked, 3, THREE_NODES);
     assert_eq!(ring::number(&cluster, "virtual-nodes"), 64);
     check_undo(&cluster, WRITTEN_BY, THREE_NODES);
 }

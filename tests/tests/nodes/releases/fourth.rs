@@ -16,7 +16,6 @@ use crate::releases::{KEYS, Unpacked, keys, run, sample};
 const ONE_NODE: &str = include_str!("../../../releases/0.4.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.4.0/three-nodes.txt");
 const HISTORY: &str = include_str!("../../../releases/0.4.0/history.txt");
-const FORMAT: u32 = 17;
 
 #[test]
 fn one_node_finishes_its_upgrade_and_keeps_its_history() {
@@ -27,7 +26,7 @@ fn one_node_finishes_its_upgrade_and_keeps_its_history() {
     check_history();
     let keeping = || fs::read_to_string(unpacked.0.join("node1/keeping.toml")).unwrap();
     let kept = keeping();
-    let cluster = check(&unpacked, 1, FORMAT, ONE_NODE);
+    let cluster = check(&unpacked, 1, ONE_NODE);
     let mut node = connect(&cluster.url(0)).unwrap();
     let settings: BTreeMap<String, String> =
         cmd("CONFIG").arg("GET").arg("*").query(&mut node).unwrap();
@@ -43,7 +42,7 @@ fn three_nodes_are_exported_and_finish_their_upgrade() {
     let nodes = ["data/cluster/node1", "data/cluster/node2", "data/cluster/node3"];
     let unpacked = Unpacked::new("0.4.0/three-nodes", &nodes);
     assert_eq!(exported(&unpacked, &["node1", "node2", "node3"]), THREE_NODES);
-    let cluster = check(&unpacked, 3, FORMAT, THREE_NODES);
+    let cluster = check(&unpacked, 3, THREE_NODES);
     let status = ring::command(&cluster, &["status"]).unwrap();
     let is_marker = |line: &str| line.split_whitespace().eq(["migration", "written"]);
     assert!(status.lines().any(is_marker), "{status}");

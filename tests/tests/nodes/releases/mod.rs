@@ -10,6 +10,7 @@ mod second;
 mod seventh;
 mod sixth;
 mod third;
+mod too_old;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,6 +32,10 @@ const USERS: [&str; 2] = [
     "user default on settingspass ~* &* +@all",
 ];
 const KEYSPACES: u8 = 16;
+/// The level and the format of a sample that has risen by itself.
+const RISEN: (u64, u32) = (16, 20);
+/// The same after `ring upgrade`.
+const NEWEST: (u64, u32) = (17, 21);
 const FIRST_NODES: [&str; 3] = ["data/node1", "data/node2", "data/node3"];
 
 #[test]
@@ -65,7 +70,7 @@ fn one_node_of_format_1_is_migrated() {
 }
 
 #[test]
-fn three_nodes_of_format_1_are_migrated_while_all_start() {
+fn three_nodes_of_format_1_are_migrated() {
     let unpacked = Unpacked::new("0c079ce/three-nodes-snapshots", &FIRST_NODES);
     check_migration(&unpacked, 3, &format!("0 after-snapshot: string \"1\"\n{FIRST_KEYS}"));
 }
@@ -264,47 +269,71 @@ fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// Like [`check_directories`], for directories of format 1.
-fn check_migration(unpacked: &Unpacked, nodes: usize, expected: &str) {
-    let mut cluster = Cluster::start_on(Some(&unpacked.0), nodes, &[]);
-    for at in 0..nodes {
-        assert_eq!(keys(&cluster, at), expected, "at node {}", at + 1);
-        check_users(&mut connect(&cluster.url(at)).expect("the node takes connections"));
-        assert!(cluster.data_dir(at).join("format-1/engine-0/segment-1.log").exists());
+/// Starts the nodes of a sample, and checks each. The last of three comes only once the others have
+/// risen and served all without it. Then all crash, and are checked again.
+fn open(
+    unpacked: &Unpacked,
+    nodes: usize,
+    flags: &[&str],
+    check: impl Fn(&Cluster, usize),
+) -> Cluster {
+    let mut cluster = Cluster::empty(Some(&unpacked.0));
+    (0..nodes).for_each(|_| _ = cluster.reserve());
+    cluster.set_founders(flags);
+    let majority = nodes / 2 + 1;
+    for group in [0..majority, majority..nodes] {
+        group.clone().for_each(|at| cluster.spawn(at));
+        group.for_each(|at| check(&cluster, at));
     }
-    let mut connection = connect(&cluster.url(0)).expect("the node takes connections");
-    connection.incr::<_, _, ()>("counter", 1).expect("an old key can be changed");
     (0..nodes).for_each(|at| cluster.kill(at));
     (0..nodes).for_each(|at| cluster.restart(at));
-    assert_eq!(keys(&cluster, nodes - 1), expected.replace("\"42\"", "\"43\""));
+    check(&cluster, nodes - 1);
+    cluster
 }
 
-/// Starts a node on each of these directories of an archive, and compares all that they hold. It
-/// does so again after a write and a crash, when old and new files lie side by side.
+fn await_format(cluster: &Cluster, at: usize, format: u32) {
+    until(&format!("node {} has the format {format}", at + 1), || {
+        let identity = fs::read_to_string(cluster.data_dir(at).join("node.toml")).ok()?;
+        identity.starts_with(&format!("format = {format}\n")).then_some(())
+    });
+}
+
+/// Like [`check_directories`], for directories of format 1.
+fn check_migration(unpacked: &Unpacked, nodes: usize, expected: &str) {
+    let cluster = open(unpacked, nodes, &[], |cluster, at| {
+        check_node(cluster, at, expected);
+        assert!(cluster.data_dir(at).join("format-1/engine-0/segment-1.log").exists());
+    });
+    check_write(cluster, expected);
+}
+
+/// Starts a node on each of these directories of an archive, and compares all that they hold.
 fn check_directories(archive: &str, directories: &[&str], arguments: &[&str]) {
     let unpacked = Unpacked::new(archive, directories);
-    let mut cluster = Cluster::start_on(Some(&unpacked.0), directories.len(), arguments);
-    check_nodes(&cluster, KEYS);
-
-    let mut connection = connect(&cluster.url(0)).expect("the node takes connections");
-    connection.incr::<_, _, ()>("counter", 1).expect("an old key can be changed");
-    (0..cluster.len()).for_each(|at| cluster.kill(at));
-    (0..cluster.len()).for_each(|at| cluster.restart(at));
-    check_nodes(&cluster, &KEYS.replace("\"42\"", "\"43\""));
-}
-
-fn check_nodes(cluster: &Cluster, expected: &str) {
-    for at in 0..cluster.len() {
-        assert_eq!(keys(cluster, at), expected, "at node {}", at + 1);
+    let cluster = open(&unpacked, directories.len(), arguments, |cluster, at| {
+        check_node(cluster, at, KEYS);
         let mut connection = connect(&cluster.url(at)).expect("the node takes connections");
         let events = cmd("CONFIG").arg(&["GET", "notify-keyspace-events"]).query(&mut connection);
         let (_, events): (String, String) = events.expect("CONFIG GET is answered");
         assert_eq!(events, "AKE");
-        check_users(&mut connection);
-        let identity = fs::read_to_string(cluster.data_dir(at).join("node.toml"));
-        let identity = identity.expect("a data directory names its node");
-        assert!(identity.starts_with("format = 4\n"), "0.1.0 can still open it:\n{identity}");
-    }
+    });
+    check_write(cluster, KEYS);
+}
+
+/// Compares all again after a write and a crash, when old and new files lie side by side.
+fn check_write(mut cluster: Cluster, before: &str) {
+    let mut connection = connect(&cluster.url(0)).expect("the node takes connections");
+    connection.incr::<_, _, ()>("counter", 1).expect("an old key can be changed");
+    (0..cluster.len()).for_each(|at| cluster.kill(at));
+    (0..cluster.len()).for_each(|at| cluster.restart(at));
+    let after = before.replace("\"42\"", "\"43\"");
+    (0..cluster.len()).for_each(|at| check_node(&cluster, at, &after));
+}
+
+fn check_node(cluster: &Cluster, at: usize, expected: &str) {
+    assert_eq!(keys(cluster, at), expected, "at node {}", at + 1);
+    check_users(&mut connect(&cluster.url(at)).expect("the node takes connections"));
+    await_format(cluster, at, RISEN.1);
 }
 
 fn check_users(connection: &mut Connection) {

@@ -10,17 +10,16 @@ use crate::releases::{Unpacked, export, keys, load, sample};
 
 const ONE_NODE: &str = include_str!("../../../releases/0.2.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.2.0/three-nodes.txt");
-const FORMAT: u32 = 14;
 
 #[test]
 fn one_node_opens_and_finishes_its_upgrade() {
-    check(&Unpacked::new("0.2.0/one-node", &["one"]), 1, FORMAT, ONE_NODE);
+    check(&Unpacked::new("0.2.0/one-node", &["one"]), 1, ONE_NODE);
 }
 
 #[test]
 fn three_nodes_open_and_finish_their_upgrade() {
     let nodes = ["data/cluster/node1", "data/cluster/node2", "data/cluster/node3"];
-    check(&Unpacked::new("0.2.0/three-nodes", &nodes), 3, FORMAT, THREE_NODES);
+    check(&Unpacked::new("0.2.0/three-nodes", &nodes), 3, THREE_NODES);
 }
 
 #[test]
@@ -67,21 +66,12 @@ fn the_directories_are_exported() {
 }
 
 #[test]
-fn a_command_raises_the_level_only_to_its_own_and_the_log_names_it() {
+fn the_log_names_each_rise() {
     let unpacked = Unpacked::new("0.2.0/one-node", &["one"]);
     let cluster = Cluster::start_on(Some(&unpacked.0), 1, &[]);
-    let check_rise = |words: &[&str], cause: &str, (from, to): (u64, u64)| {
-        until("the command runs", || {
-            cmd(words[0]).arg(&words[1..]).exec(&mut connect(&cluster.url(0)).ok()?).ok()
-        });
-        assert_eq!(ring::number(&cluster, "level"), to);
-        for line in [
-            format!("raise the feature level to={to} cause=\"{cause} from user default at 127."),
-            format!("has risen, and never falls from={from} to={to}"),
-        ] {
-            until(&line, || cluster.log(0).find(&line));
-        }
-    };
-    check_rise(&["DELIFEQ", "lock", "mine"], "DELIFEQ", (10, 12));
-    check_rise(&["RING", "UPGRADE"], "RING UPGRADE", (12, 17));
+    let await_line = |line: &str| until(line, || cluster.log(0).find(line));
+    await_line("has risen, and never falls from=10 to=16");
+    ring::change(&cluster, &["upgrade"]);
+    await_line("raise the feature level to=17 cause=\"RING UPGRADE from user default at 127.");
+    await_line("has risen, and never falls from=16 to=17");
 }

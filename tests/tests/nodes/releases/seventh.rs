@@ -13,14 +13,13 @@ use crate::releases::{Unpacked, sample};
 const ONE_NODE: &str = include_str!("../../../releases/0.7.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.7.0/three-nodes.txt");
 const REDIS_SERVER: &str = include_str!("../../../releases/0.7.0/redis-server.txt");
-const FORMAT: u32 = 20;
 /// The logs of all samples end before this time.
 const WRITTEN_BY: WallTime = WallTime(1_799_103_100_000);
 
 #[test]
 fn one_node_finishes_its_upgrade_and_keeps_its_flush() {
     let unpacked = Unpacked::new("0.7.0/one-node", &["one"]);
-    check_undo(&check(&unpacked, 1, FORMAT, ONE_NODE), WRITTEN_BY, ONE_NODE);
+    check_undo(&check(&unpacked, 1, ONE_NODE), WRITTEN_BY, ONE_NODE);
 }
 
 #[test]
@@ -36,7 +35,7 @@ fn three_nodes_are_exported_and_finish_their_upgrade() {
     let nodes = ["data/cluster/node1", "data/cluster/node2", "data/cluster/node3"];
     let unpacked = Unpacked::new("0.7.0/three-nodes", &nodes);
     assert_eq!(exported(&unpacked, &["node1", "node2", "node3"]), THREE_NODES);
-    check(&unpacked, 3, FORMAT, THREE_NODES);
+    check(&unpacked, 3, THREE_NODES);
 }
 
 #[test]

@@ -6,15 +6,12 @@ use std::fs;
 use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::ring::{self, Layout};
-use redis::{Value, cmd};
 
 use crate::releases::contents::{check, check_undo, check_with, exported, loaded};
 use crate::releases::{KEYS, Unpacked, keys, sample};
-use crate::restore::client;
 
 const ONE_NODE: &str = include_str!("../../../releases/0.6.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.6.0/three-nodes.txt");
-const FORMAT: u32 = 19;
 /// The logs of all samples end before this time.
 const WRITTEN_BY: WallTime = WallTime(1_798_995_900_000);
 
@@ -23,7 +20,7 @@ fn one_node_finishes_its_upgrade_and_keeps_its_flush() {
     let unpacked = Unpacked::new("0.6.0/one-node", &["one"]);
     let keeping = || fs::read_to_string(unpacked.0.join("node1/keeping.toml")).unwrap();
     let kept = keeping();
-    let cluster = check(&unpacked, 1, FORMAT, ONE_NODE);
+    let cluster = check(&unpacked, 1, ONE_NODE);
     assert_eq!(keeping(), kept);
     check_undo(&cluster, WRITTEN_BY, ONE_NODE);
 }
@@ -35,22 +32,11 @@ fn a_flush_is_undone_before_the_upgrade_is_finished() {
 }
 
 #[test]
-fn modules_are_listed_only_after_the_upgrade() {
-    let unpacked = Unpacked::new("0.6.0/one-node", &["one"]);
-    let cluster = Cluster::start_on(Some(&unpacked.0), 1, &[]);
-    let mut client = client(&cluster, 0);
-    let mut count = || cmd("MODULE").arg("LIST").query::<Vec<Value>>(&mut client).unwrap().len();
-    assert_eq!(count(), 0);
-    ring::change(&cluster, &["upgrade"]);
-    until("both modules are listed", || (count() == 2).then_some(()));
-}
-
-#[test]
 fn three_nodes_are_exported_finish_their_upgrade_and_keep_their_zones() {
     let unpacked = Unpacked::new("0.6.0/three-nodes", &["data/node1", "data/node2", "data/node3"]);
     assert_eq!(exported(&unpacked, &["node1", "node2", "node3"]), THREE_NODES);
     let flags = ["--founding=explicit", "--machine-zone=east,west,north"];
-    let cluster = check_with(&unpacked, 3, &flags, FORMAT, THREE_NODES);
+    let cluster = check_with(&unpacked, 3, &flags, THREE_NODES);
     let layout = Layout::at(&cluster, 0);
     assert_eq!([0, 1, 2].map(|at| layout.member(at, "zone")), ["east", "west", "north"]);
 }

@@ -7,11 +7,10 @@ use crate::releases::{Unpacked, run, sample};
 const ONE_NODE: &str = include_str!("../../../releases/0.3.0/one-node.txt");
 const THREE_NODES: &str = include_str!("../../../releases/0.3.0/three-nodes.txt");
 const HISTORY: &str = include_str!("../../../releases/0.3.0/history.txt");
-const FORMAT: u32 = 16;
 
 #[test]
 fn one_node_opens_and_finishes_its_upgrade() {
-    check(&Unpacked::new("0.3.0/one-node", &["one"]), 1, FORMAT, ONE_NODE);
+    check(&Unpacked::new("0.3.0/one-node", &["one"]), 1, ONE_NODE);
 }
 
 /// This is one test, because the archive unpacks to 400 MB. The start deletes the history.
@@ -25,7 +24,7 @@ fn three_nodes_export_their_history_and_then_open_and_finish_their_upgrade() {
         assert_eq!(code, 0, "{said}");
         assert_eq!(loaded(&unpacked.0.join("backup")), expected, "{said}");
     }
-    check(&unpacked, 3, FORMAT, THREE_NODES);
+    check(&unpacked, 3, THREE_NODES);
 }
 
 #[test]

@@ -70,23 +70,22 @@ impl<'a> Topology<'a> {
         node == self.config.node || self.peers.seems(node, self.now, Peers::alive) && !is_doubted
     }
 
-    /// The leader of a partition, if it runs. Nodes without a contact and those of earlier releases
-    /// do not announce themselves. So such a node is presumed to lead where it is preferred.
+    /// The leader of a partition, if it runs. Nodes without a contact do not announce themselves.
+    /// So such a node is presumed to lead where it is preferred.
     pub(in crate::engine) fn leader(self, id: PartitionId) -> Option<NodeId> {
         let row = self.ring.row(id);
         let known = self.router.leader(id).filter(|it| self.runs(*it));
-        let is_old = |node| self.peers.level(node).is_none();
         if row.has(self.config.node) && known.is_some() || row.voters().contains(&self.config.node)
         {
             return known;
         }
         let may_lead = |node: &NodeId| {
-            (self.peers.large || is_old(*node))
+            self.peers.large
                 && row.voters().contains(node)
                 && self.runs(*node)
                 && self.has_majority(id, |node| self.runs(node))
         };
-        known.filter(|node| !is_old(*node)).or(Some(row.target[0]).filter(may_lead)).or(known)
+        known.or(Some(row.target[0]).filter(may_lead))
     }
 
     fn has_majority(self, id: PartitionId, counts: impl Fn(NodeId) -> bool) -> bool {

@@ -64,7 +64,7 @@ pub(in crate::engine) struct Users {
     /// The digest of the users, and the partition and log index that the copy is of.
     digest: u128,
     as_of: (PartitionId, Index),
-    /// The term of that entry, unless the copy is from a disk or an older node.
+    /// The term of that entry, unless the copy is from a disk.
     term: Option<Term>,
     /// Whether a leader has confirmed the copy since the engine began.
     known: bool,

@@ -65,8 +65,6 @@ struct Flush<'a> {
     is_unsure: bool,
     /// No log shows a flush within a script.
     is_in_script: bool,
-    /// Before release 0.4, a flush may reach only some partitions.
-    is_atomic: bool,
 }
 
 impl AsModelled {
@@ -88,14 +86,10 @@ impl AsModelled {
         for id in serving.each_partition() {
             let logged = flushes(&self.logs[&id], undo.keyspace).filter(|it| !it.is_in_script);
             let mut logged: Vec<_> = logged.collect();
-            let Some(Flush { index, is_atomic, now, .. }) = logged.pop() else { continue };
+            let Some(Flush { index, now, .. }) = logged.pop() else { continue };
             let is_burst = logged.last().is_some_and(|it| now - it.now <= WhichFlush::BURST_MS);
             if Excuse::MovedAmidBurst.count_if(is_burst && undo.has_copies && undo.shares.is_err())
             {
-                return Ok(());
-            }
-            let may_be_partial = !is_atomic && serving.partitions() > 1;
-            if Excuse::FlushBeforeUpgrade.count_if(may_be_partial && undo.shares.is_err()) {
                 return Ok(());
             }
             let flush = format!("p{} has one at index {}", id.0, index.0);
@@ -163,7 +157,6 @@ fn flushes(log: &Log, keyspace: u8) -> impl Iterator<Item = Flush<'_>> {
             index: write.index,
             before: &effect.before,
             now: effect.now,
-            is_atomic: write.work.is_transaction,
             is_unsure: write.state.is_unsure,
             is_in_script: write.work.requests.iter().all(|it| it.words != effect.request.words),
         })

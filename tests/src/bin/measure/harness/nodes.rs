@@ -50,7 +50,7 @@ pub(crate) struct Launch {
     pub(crate) flags: String,
     /// Further flags of the founders, which later nodes get too.
     pub(crate) common_flags: String,
-    /// The I/O threads of each node that runs release 0.5.0 or a later one.
+    /// The I/O threads of each node.
     pub(crate) io_threads: u8,
     /// The events to be ready for. Relays, clocks and zones exist only if one needs them.
     pub(crate) events: Vec<Event>,
