@@ -117,12 +117,10 @@ impl EngineConfig {
             server: Server::default(),
             accept_loss: false,
             budget: Budget::default(),
-
             shares_from: None,
             clients: None,
             shortest_lease: None,
             synced_end: None,
-
             salvages: false,
             ordered_keyspaces: KeyspaceSet::default(),
         }

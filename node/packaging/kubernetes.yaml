@@ -161,8 +161,7 @@ spec:
             - {name: grpc, containerPort: 50051}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
-          # Images before 0.6.0 open their ports after they have read their disk. A restart would only
-          # begin that again, so the wait has no limit.
+          # A restart would only begin the start again, so the wait has no limit.
           startupProbe:
             httpGet: {path: "/health/live", port: http}
             periodSeconds: 5

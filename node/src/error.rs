@@ -132,8 +132,7 @@ pub enum NodeError {
     /// A peer runs a release that cannot share a cluster with this one.
     #[error(
         "the node at {address} runs a release before {LAST_RELEASE}, which cannot share a cluster \
-         with this one: stop all nodes and then upgrade them, or go through {LAST_RELEASE}. \
-         Nothing has changed here"
+         with this one: stop all nodes and then upgrade them, or go through {LAST_RELEASE}"
     )]
     TooOld {
         /// Address of that peer.

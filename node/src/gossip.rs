@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use driftless_core::cluster::{Cluster, ClusterOutputs};
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::ring::Level;
-use driftless_core::{Event, NodeId};
+use driftless_core::{Event, Liveness, NodeId};
 use driftless_recording::{MembershipInput, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep_until;
@@ -141,7 +141,13 @@ impl Gossip {
     /// Sends the engines the levels of all nodes, unless `sent` holds the same ones.
     fn send_levels(&self, sent: &mut Vec<(NodeId, Level)>) {
         let members = self.cluster.members();
-        let levels: Vec<_> = members.map(|it| (it.node, announced_level(&it.about))).collect();
+        let levels = members.filter_map(|member| {
+            let level = announced_level(&member.about);
+            // A member that is too old delays the rise only while it runs.
+            let runs = matches!(member.liveness, Liveness::Alive | Liveness::Suspect);
+            (runs || level >= Level::LOWEST).then_some((member.node, level))
+        });
+        let levels: Vec<_> = levels.collect();
         if levels == *sent {
             return;
         }

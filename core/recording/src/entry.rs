@@ -118,7 +118,6 @@ pub struct EngineStart {
     pub(crate) config: EngineConfig,
     /// The settings of the server. The configuration has names that serde cannot restore.
     settings: Vec<(String, String)>,
-
     ring: Vec<u8>,
     /// The encoding of a ring leaves these out.
     is_newcomer: bool,
@@ -130,11 +129,10 @@ pub struct EngineStart {
 }
 
 impl EngineStart {
-    /// Takes the arguments of [`Recovery::new`] .
+    /// Takes the arguments of [`Recovery::new`].
     pub fn new(
         now: Now,
         config: &EngineConfig,
-
         (first, me): (&Ring, &Member),
         seed: Seed,
         listing: &[(FileId, u64)],
@@ -144,7 +142,6 @@ impl EngineStart {
             now,
             config: config.clone(),
             settings: settings.map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
-
             ring: first.encode(),
             is_newcomer: first.clone().for_newcomer() == *first,
             wants_third_replica: first.epoch().0 == 0

@@ -178,7 +178,6 @@ fn killed(values: &[Value<'_>], reply: &mut Reply<'_>) -> Result<(), Malformed> 
 fn reached(
     parts: Vec<Items<'_>>,
     by_address: bool,
-
     reply: &mut Reply<'_>,
 ) -> Result<(), Malformed> {
     let mut count = 0_i64;

@@ -88,7 +88,7 @@ pub(super) fn deciding<'a>(records: impl Iterator<Item = Record<'a>>) -> Option<
 }
 
 impl Orphans {
-    /// Finds them at a replica .
+    /// Finds them at a replica.
     pub(super) fn find(state: &State, arrival: Arrival<'_>) -> Self {
         let held = expiries_at_stake(state, arrival);
         let brings_deadlines = arrival.summary.is_some()

@@ -67,7 +67,6 @@ impl State {
             history: History::new(seen),
             purges: Vec::new(),
             lost_floors: LostFloors::default(),
-
             working: WorkingCopy::default(),
             steps: config.limits.write_steps.max(1),
         }

@@ -29,7 +29,7 @@ impl Engine {
             neighbours::spread_ring(context);
             self.ring.reports.extend(users::news(partitions, context));
             self.ring.reports.extend(clients.checks.raising.tick(context));
-            self.ring.reports.extend(context.ring.due_rise());
+            self.ring.reports.extend(context.ring.due_rise(|node| context.peers.level(node)));
             clients.resharding.repeat_reports();
             clients.tick(context);
             clients.transactions.tick(partitions, context);

@@ -82,7 +82,6 @@ impl Recovery {
         let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         wal.synced_end = config.synced_end;
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
-
         let loaded = Loaded::default();
         let salvages_all = config.accept_loss;
         Self {

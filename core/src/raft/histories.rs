@@ -136,8 +136,7 @@ impl Raft {
     /// The ring leaves this replica out. Returns whether it may be deleted now: old copies of disks
     /// may have moved the partition without its entries. Sets the files aside if they have.
     pub(crate) fn clear_for_deletion<J: Journal>(&mut self, context: &mut Context<'_, J>) -> bool {
-        let has_agreed = self.leader.is_some() && self.following.agreed >= self.commit;
-        let is_checked = compares(context) && self.commit > Index(0) && !has_agreed;
+        let is_checked = compares(context) && self.commit > Index(0) && !self.has_agreed();
         if !is_checked {
             return true;
         }
@@ -156,9 +155,9 @@ impl Raft {
         of_row().any(|(_, it)| it.history.commit >= own.commit)
     }
 
-    /// Whether the leader of this term has all entries that are committed here.
+    /// Whether a leader that is still followed has all entries that are committed here.
     pub(crate) fn has_agreed(&self) -> bool {
-        self.leads() || self.following.agreed >= self.commit
+        self.leads() || self.leader.is_some() && self.following.agreed >= self.commit
     }
 
     /// Sets the files aside, if this replica could be a witness.

@@ -257,10 +257,12 @@ impl Ring {
         self.epoch > Epoch(0) && self.level >= Level::LOWEST
     }
 
-    /// The change that makes a ring of an earlier release ready. It needs no word from any member:
-    /// those that are too old stay out until they are upgraded.
-    pub(crate) fn due_rise(&self) -> Option<Change> {
-        let is_due = self.epoch > Epoch(0) && self.level < Level::LOWEST;
+    /// The change that makes a ring of an earlier release ready. Absent members do not delay it.
+    /// One that runs a too old release does, since it could not apply the change.
+    pub(crate) fn due_rise(&self, spoken: impl Fn(NodeId) -> Option<Level>) -> Option<Change> {
+        let may_rise = |node| spoken(node).is_none_or(|level| level >= Level::LOWEST);
+        let is_low = self.epoch > Epoch(0) && self.level < Level::LOWEST;
+        let is_due = is_low && self.nodes().all(may_rise);
         is_due.then_some(Change::Raise(self.epoch, Level::LOWEST))
     }
 

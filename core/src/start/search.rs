@@ -101,7 +101,6 @@ impl Search {
             pasts: BTreeSet::new(),
             callers: BTreeMap::new(),
             foreign: BTreeSet::new(),
-
             rivals: Vec::new(),
             awaits_peers: false,
         }

@@ -302,8 +302,10 @@ impl Wal {
             }
         });
         match queue {
-            // The sync of a full segment leaves the deadline, which may be for later bytes.
-            Queue::Log if file == FileId::Segment(self.number) => self.syncs.deadline = None,
+            // A sync that leaves out later bytes also leaves the deadline, which may be for those.
+            Queue::Log if file == FileId::Segment(self.number) && self.buffer.is_empty() => {
+                self.syncs.deadline = None;
+            }
             Queue::Reports => self.plan_sync(now),
             Queue::Log | Queue::Snapshots => {}
         }

@@ -189,7 +189,7 @@ fn ask(door: Door, exchange: io::Result<Exchange>) -> io::Result<Reached> {
     Ok(Reached { report: serde_json::from_str(&body)?, body, door })
 }
 
-/// The `run_id` of a node, unless it is down .
+/// The `run_id` of a node, unless it is down.
 pub(super) fn run_id(report: &Report, node: u32) -> Option<&str> {
     report.details.iter().find(|it| it.node == node)?.run_id.as_deref()
 }

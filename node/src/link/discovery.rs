@@ -11,7 +11,6 @@ use tokio::time::sleep;
 
 use super::admit::NO_NUMBER;
 use super::greeting::greeting_of;
-use super::versions::has_risen;
 use super::{Hello, HelloError, Links};
 use crate::net;
 
@@ -25,7 +24,7 @@ pub(crate) struct Discovered {
     pub(crate) silent: Vec<SocketAddr>,
     /// The node addresses of the others.
     pub(crate) found: Vec<SocketAddr>,
-    /// A node of an older release, unless a member has shown that the cluster does without those.
+    /// A node whose release cannot share a cluster with this one.
     pub(crate) too_old: Option<SocketAddr>,
 }
 
@@ -38,7 +37,6 @@ impl Links {
         let mut silent = Vec::new();
         let mut found = Vec::new();
         let mut too_old = None;
-        let mut is_left_behind = false;
         while !next.is_empty() {
             let fresh: Vec<_> =
                 std::mem::take(&mut next).into_iter().filter(|at| probed.insert(*at)).collect();
@@ -57,7 +55,6 @@ impl Links {
                         self.former.note_peer(address.to_string(), theirs.node);
                         next.extend(theirs.heard_at);
                         found.push(theirs.address);
-                        is_left_behind |= has_risen(&theirs);
                     }
                     Ok((address, Err(HelloError::Unproven))) if !self.is_serving() => {
                         tracing::error!(
@@ -77,7 +74,7 @@ impl Links {
             }
         }
         self.vet(Vetting::compare_settings);
-        Discovered { silent, found, too_old: too_old.filter(|_| !is_left_behind) }
+        Discovered { silent, found, too_old }
     }
 
     /// Repeats the discovery until all silent peers have answered. Sends their node addresses to

@@ -27,7 +27,6 @@ use super::greeting::{config_of, greeting_of, time_since};
 use super::guard::{Greeting, wrong_password};
 use super::inquiry::{self, Asked, Asker};
 use super::screen::is_veiled;
-use super::versions::has_risen;
 use super::{Admission, Guard, Hello, HelloError, membership};
 use crate::error::NodeError;
 use crate::net::Stream;
@@ -208,7 +207,9 @@ impl Newcomer {
         let asked = join_all(questions.into_iter().map(|it| self.ask(it, greetings))).await;
         let mut answers = Vec::new();
         let mut objection = None;
-        let too_old = asked.iter().find_map(|one| one.too_old);
+        if let Some(address) = asked.iter().find_map(|one| one.too_old) {
+            return Err(NodeError::TooOld { address });
+        }
         greetings.clear();
         for one in asked {
             answers.push(one.answer);
@@ -218,11 +219,7 @@ impl Newcomer {
                 greetings.entry(at).or_insert(greeting);
             }
         }
-        if let Some(address) =
-            too_old.filter(|_| !greetings.values().any(|it| has_risen(&it.hello)))
-        {
-            return Err(NodeError::TooOld { address });
-        }
+
         let decision = lock(&self.search).decide(&answers, time_since(self.begun));
         Ok(Round { decision, objection })
     }

@@ -48,15 +48,11 @@ pub(super) fn question(ours: &Hello, level: Level) -> Hello {
         instance: 1,
         hash_secret: None,
         ring: RingSummary { level, ..RingSummary::default() },
-        admission: Admission::default(),
+        // Without this, the receiver would log the sender as release 0.1.
+        admission: Admission { refused: true, ..Admission::default() },
         shared: Shared { eventual: EventualKeyspaces::default(), ..ours.shared.clone() },
         ..ours.clone()
     }
-}
-
-/// Whether a member shows that its cluster has left all older releases behind.
-pub(super) fn has_risen(theirs: &Hello) -> bool {
-    theirs.ring.epoch > 0 && theirs.ring.level >= Level::LOWEST
 }
 
 /// Answers a dialer of another protocol with a head, in which every release finds the version.

@@ -41,7 +41,6 @@ pub(super) fn serving(settings: &Settings, server: &Server, id: EngineId) -> Eng
         shares_from: Some(SHARES_FROM),
         clients: Some(clients(&settings.own)),
         shortest_lease: Some(Span::millis(settings.own.shortest_lease_ms)),
-
         ordered_keyspaces: settings.own.ordered_keyspaces,
         ..engine(settings, server, id)
     }

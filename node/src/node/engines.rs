@@ -178,7 +178,6 @@ impl StartingEngine {
         let mut clock = Clock::new();
         let plan = RecoveryPlan {
             config: self.config,
-
             me: config::member(&settings),
             first: config::first_ring(&settings, &self.placement),
             seed: self.seed,

@@ -88,7 +88,7 @@ impl Clients<'_> {
         self.report_finding(verdict);
     }
 
-    /// Checks the cursors in the reply .
+    /// Checks the cursors in the reply.
     pub(crate) fn check_cursors(&mut self, reply: &[u8], is_exec: bool) {
         if let Some(what) = short_cursors::judge(reply, is_exec) {
             self.report_violation(short_cursors::NAME, what);

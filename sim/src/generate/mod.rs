@@ -94,7 +94,6 @@ impl Generator {
             bodies,
             feeding: None,
             heard: Heard::default(),
-
             crosses: false,
             fixed: BTreeMap::new(),
             repeats: None,

@@ -301,7 +301,6 @@ impl<'a> Facts<'a> {
             eventual_counts: EventualCounts::default(),
             memory_report: None,
             is_defragmenting: false,
-
             role: Role::default(),
             failed_slots: 0,
             sentinel_ports: &[],

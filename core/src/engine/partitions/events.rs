@@ -121,7 +121,6 @@ impl Partition {
     pub(in crate::engine) fn disk_forgot(
         &mut self,
         missed: Missed,
-
         context: &mut Context<'_>,
     ) -> bool {
         self.with_replica(context, |replica, context| {

@@ -35,7 +35,7 @@ struct Due {
 }
 
 impl Stagger {
-    /// Turns need other nodes , and enough bytes of `keys`.
+    /// Turns need other nodes, and enough bytes of `keys`.
     pub(super) fn review(&mut self, keys: u64, context: &Context<'_>) {
         self.is_on = !context.peers.peers().is_empty()
             && keys >= LEAST_KEYS.within(&context.config.limits) as u64;

@@ -51,7 +51,7 @@ impl Engine {
         let Shared { peers, life, begun, ring, .. } = &mut self.shared;
         let known = heartbeat.knows;
         // An empty node of release 0.7 reports nothing at first. It knows only substitutes.
-        let is_empty = heartbeat.epoch == Epoch(0) && ring.epoch() > Epoch(0);
+        let is_empty = heartbeat.epoch == Epoch(0) && ring.is_ready();
         let report = heartbeat.lives.or_else(|| is_empty.then(LivesReport::default));
         let Some(missed) = peers.own_lives.judge(*life, known, report) else {
             return true;

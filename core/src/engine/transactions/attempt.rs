@@ -65,7 +65,6 @@ impl Attempt {
             locking_since: None,
             locked_since: None,
             local: LocalDrafts::default(),
-
             awaited: BTreeMap::new(),
             asked: None,
             begun: Instant(0),

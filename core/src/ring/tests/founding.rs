@@ -114,3 +114,13 @@ fn advice_adds_busy_prefixes_to_the_list() {
     check("none", &[("a;b:", 900), ("default", 900)], None);
     check(&"a".repeat(125), &[("jobs:", 900)], None);
 }
+
+#[test]
+fn an_old_ring_rises_unless_a_member_runs_a_too_old_release() {
+    let ring = first_ring().founded_at(Level::RELEASE_0_6);
+    let second_speaks = |level| ring.due_rise(|node| if node.0 == 2 { level } else { None });
+    let rise = Some(Change::Raise(ring.epoch(), Level::LOWEST));
+    assert_eq!(second_speaks(None), rise);
+    assert_eq!(second_speaks(Some(Level::LOWEST)), rise);
+    assert_eq!(second_speaks(Some(Level::RELEASE_0_6)), None);
+}

@@ -99,8 +99,7 @@ spec:
             {{- end }}
             - {name: nodes, containerPort: 16379, protocol: TCP}
             - {name: gossip, containerPort: 16379, protocol: UDP}
-          # Images before 0.6.0 open their ports after they have read their disk. A restart would only
-          # begin that again, so the wait has no limit.
+          # A restart would only begin the start again, so the wait has no limit.
           startupProbe:
             {{ include "driftless.probe" (list .Values "/health/live") }}
             periodSeconds: 5

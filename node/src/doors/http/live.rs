@@ -70,7 +70,7 @@ struct Subscriber {
     last_event: u64,
     /// End of the last sample that was sent.
     last_sample: u64,
-    /// The same for INFO, whose hits and evictions the page shows.
+    /// Whether the client may read INFO, whose hits and evictions the page shows.
     sees_info: bool,
 }
 

@@ -121,7 +121,6 @@ pub(super) async fn get_some(
 }
 
 /// Sends `GET path` to the HTTP door of a node. Returns `None` if it does not answer in time.
-
 async fn get(
     context: &Context,
     (node, address): (NodeId, SocketAddr),

@@ -86,7 +86,6 @@ impl Default for Session {
             may_be_full: false,
             must_cross: false,
             has_eventual: false,
-
             user: "default".into(),
             connection,
             watched: Vec::new(),
