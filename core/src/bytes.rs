@@ -29,7 +29,7 @@ pub fn put_u64(buffer: &mut Vec<u8>, value: u64) {
 }
 
 /// Appends a number of 16 bytes.
-pub fn put_u128(buffer: &mut Vec<u8>, value: u128) {
+pub(crate) fn put_u128(buffer: &mut Vec<u8>, value: u128) {
     buffer.extend_from_slice(&value.to_le_bytes());
 }
 
@@ -116,7 +116,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads what [`put_u128`] wrote.
-    pub fn u128(&mut self) -> Result<u128, Malformed> {
+    pub(crate) fn u128(&mut self) -> Result<u128, Malformed> {
         let bytes = self.take(16)?.try_into().map_err(|_| Malformed)?;
         Ok(u128::from_le_bytes(bytes))
     }

@@ -56,7 +56,7 @@ impl Seen {
     }
 
     /// Whether it has all dots of an actor from `first` to the sequence number `last`.
-    pub fn contains_run(&self, first: Dot, last: u64) -> bool {
+    pub(crate) fn contains_run(&self, first: Dot, last: u64) -> bool {
         self.run_from(first).is_some_and(|(_, end)| end >= last)
     }
 
@@ -66,7 +66,7 @@ impl Seen {
     }
 
     /// The highest `n` for which it has the dots 1 to `n` of this actor.
-    pub fn without_gap(&self, actor: Actor) -> u64 {
+    pub(crate) fn without_gap(&self, actor: Actor) -> u64 {
         self.runs.get(&Dot { actor, sequence: 1 }).copied().unwrap_or(0)
     }
 
@@ -86,7 +86,7 @@ impl Seen {
     }
 
     /// Adds the dots of an actor from `first` to the sequence number `last`.
-    pub fn insert_run(&mut self, first: Dot, mut last: u64) {
+    pub(crate) fn insert_run(&mut self, first: Dot, mut last: u64) {
         assert!((1..=last).contains(&first.sequence), "a run has a dot, and sequences begin at 1");
         let start = match self.run_from(first) {
             Some((_, end)) if end >= last => return,

@@ -6,7 +6,6 @@
 
 /// One report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effort {
     /// A task begins. Tasks nest, as the commands of a transaction do.
     Begin(Task),
@@ -20,7 +19,6 @@ pub enum Effort {
 
 /// Work that nothing interrupts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Task {
     /// The function of a command.
     Command {

@@ -39,7 +39,7 @@ impl PartitionId {
     pub const RING_COPY: Self = Self(u32::MAX);
     /// No partition. An engine stores its copy of the users as a snapshot with this id, if the
     /// cluster has eventual keyspaces.
-    pub const USERS_COPY: Self = Self(u32::MAX - 1);
+    pub(crate) const USERS_COPY: Self = Self(u32::MAX - 1);
     /// The highest id of a partition. A cursor of SCAN has 16 bits for it.
     pub const MOST: Self = Self(u16::MAX as u32);
 

@@ -37,7 +37,7 @@ impl Histogram {
 
     /// Adds a duration several times.
     #[inline]
-    pub fn note_many(&mut self, span: Span, count: u64) {
+    pub(crate) fn note_many(&mut self, span: Span, count: u64) {
         let units = span.0.saturating_sub(1) / SHORTEST;
         let bucket = (u64::BITS - units.leading_zeros()) as usize;
         self.fill(bucket, count);

@@ -160,7 +160,6 @@ pub struct Work {
 
 /// A kind of [`Work`] that should have threads of its own, so that it waits for no slower kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Pool {
     /// All but queries. Writes may wait for this work.
     Commands,

@@ -114,7 +114,7 @@ impl Stamp {
 /// live does not depend on wall clocks. It approaches a wall clock that is near, by a millisecond a
 /// second. It jumps only after a start, when it cannot know how much time has passed.
 #[derive(Clone, Copy, Debug)]
-pub struct LogClock {
+pub(crate) struct LogClock {
     /// The last stamp in the log.
     last: Stamp,
     /// The time shown at `since`. From there, the monotonic clock counts.
@@ -135,19 +135,19 @@ const SLEW: u64 = 1_000;
 impl LogClock {
     /// The clock of a log that ends with the stamp `last`.
     #[must_use]
-    pub const fn new(last: Stamp, now: Instant) -> Self {
+    pub(crate) const fn new(last: Stamp, now: Instant) -> Self {
         Self { last, base: last, since: now, running: false, is_guess: false }
     }
 
     /// The last stamp in the log.
     #[must_use]
-    pub const fn last(&self) -> Stamp {
+    pub(crate) const fn last(&self) -> Stamp {
         self.last
     }
 
     /// The current time of this clock.
     #[must_use]
-    pub fn read(&self, now: Now) -> Stamp {
+    pub(crate) fn read(&self, now: Now) -> Stamp {
         let passed = now.mono.since(self.since).0;
         let wall = Stamp::at(now.wall);
         let steady = self.base.plus(Span(passed));
@@ -163,25 +163,25 @@ impl LogClock {
     /// The time closest to the wall clock that the next stamp may have. It suits a log in which
     /// nothing has a deadline.
     #[must_use]
-    pub fn nearest(&self, wall: WallTime) -> Stamp {
+    pub(crate) fn nearest(&self, wall: WallTime) -> Stamp {
         Stamp::at(wall).max(self.base)
     }
 
     /// Whether this process knows how much time has passed since the last stamp.
     #[must_use]
-    pub const fn is_running(&self) -> bool {
+    pub(crate) const fn is_running(&self) -> bool {
         self.running
     }
 
     /// Takes the stamp of the leader's next entry, when this clock shows `time`.
-    pub fn stamp(&mut self, time: Stamp, now: Instant) -> Stamp {
+    pub(crate) fn stamp(&mut self, time: Stamp, now: Instant) -> Stamp {
         let last = time.max(Stamp(self.last.0 + 1));
         *self = Self { last, base: last, since: now, running: true, is_guess: false };
         last
     }
 
     /// Follows a leader, whose log ends with the stamp `last`, taken `age` ago.
-    pub fn follow(&mut self, last: Stamp, age: Span, now: Instant) {
+    pub(crate) fn follow(&mut self, last: Stamp, age: Span, now: Instant) {
         let base = last.plus(age);
         // For a new stamp, the leader's clock decides even if this one is ahead; else their drift
         // would accumulate. For a known one, the latest time is that of the fastest message.
@@ -192,7 +192,7 @@ impl LogClock {
     }
 
     /// Shows at least this time from now on.
-    pub fn catch_up(&mut self, time: Stamp, now: Instant) {
+    pub(crate) fn catch_up(&mut self, time: Stamp, now: Instant) {
         if time > self.base {
             self.base = time.max(self.slowest(now));
             self.since = now;
@@ -200,7 +200,7 @@ impl LogClock {
     }
 
     /// Goes on with another log, which ends with the stamp `last`.
-    pub fn replace(&mut self, last: Stamp, now: Instant) {
+    pub(crate) fn replace(&mut self, last: Stamp, now: Instant) {
         let is_guess = self.is_guess || last != self.last;
         *self = Self { last, base: last.max(self.slowest(now)), since: now, is_guess, ..*self };
     }

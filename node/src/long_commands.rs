@@ -54,7 +54,7 @@ impl LongCommands {
         let jobs = match work.pool() {
             Pool::Queries => &self.queries,
             Pool::SlowQueries => &self.slow_queries,
-            _ => &self.commands,
+            Pool::Commands => &self.commands,
         };
         // The threads end only after this value.
         let sent = jobs.send((from.clone(), work));

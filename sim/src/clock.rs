@@ -5,7 +5,7 @@ use driftless_core::{Instant, Now, WallTime};
 use crate::queue::{MS, Time};
 
 /// Wall-clock time of all nodes at the start of a run: some day in 2026.
-pub const EPOCH_MS: u64 = 1_780_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_780_000_000_000;
 
 /// The clocks of a node. The monotonic clock runs at its own rate. The wall clock runs with it,
 /// until it is stepped or frozen.
@@ -42,7 +42,7 @@ impl Clock {
     }
 
     /// The first virtual time, from `now` on, at which the monotonic clock shows at least `mono`.
-    pub fn when(&self, mono: Instant, now: Time) -> Time {
+    pub(crate) fn when(&self, mono: Instant, now: Time) -> Time {
         if mono.0 <= self.mono_at(now) {
             return now;
         }
@@ -59,7 +59,7 @@ impl Clock {
     }
 
     /// Changes the rate from `now` on.
-    pub fn drift(&mut self, now: Time, ppm: i64) {
+    pub(crate) fn drift(&mut self, now: Time, ppm: i64) {
         assert!(ppm > -1_000_000, "a monotonic clock does not stand still or run back");
         self.mono = self.mono_at(now);
         self.since = now;
@@ -75,26 +75,26 @@ impl Clock {
     }
 
     /// Stops the wall clock. The monotonic clock runs on.
-    pub fn freeze(&mut self, now: Time) {
+    pub(crate) fn freeze(&mut self, now: Time) {
         self.frozen = Some(self.read(now).wall.0);
     }
 
     /// Lets the wall clock run again, from the time it shows.
-    pub fn thaw(&mut self, now: Time) {
+    pub(crate) fn thaw(&mut self, now: Time) {
         if let Some(shown) = self.frozen.take() {
             self.step_to(shown as i64 - (self.mono_at(now) / MS) as i64);
         }
     }
 
     /// Corrects the wall clock to within `error_ms`, as a time daemon would.
-    pub fn correct(&mut self, now: Time, error_ms: i64) {
+    pub(crate) fn correct(&mut self, now: Time, error_ms: i64) {
         self.frozen = None;
         let true_wall = EPOCH_MS as i64 + (now / MS) as i64;
         self.step_to(true_wall + error_ms - (self.mono_at(now) / MS) as i64);
     }
 
     /// Restarts the machine: the monotonic clock starts at `mono`, and the wall clock goes on.
-    pub fn reboot(&mut self, now: Time, mono: u64) {
+    pub(crate) fn reboot(&mut self, now: Time, mono: u64) {
         self.thaw(now);
         let wall = self.read(now).wall.0;
         self.since = now;
@@ -103,12 +103,12 @@ impl Clock {
     }
 
     /// Whether the wall clock stands still.
-    pub fn is_frozen(&self) -> bool {
+    pub(crate) fn is_frozen(&self) -> bool {
         self.frozen.is_some()
     }
 
     /// Error of the rate, in parts per million.
-    pub fn ppm(&self) -> i64 {
+    pub(crate) fn ppm(&self) -> i64 {
         self.ppm
     }
 

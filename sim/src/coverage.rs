@@ -198,12 +198,12 @@ impl Default for Coverage {
 
 impl Coverage {
     /// Counts a situation.
-    pub fn reach(&mut self, situation: Situation) {
+    pub(crate) fn reach(&mut self, situation: Situation) {
         self.0[situation as usize] += 1;
     }
 
     /// Counts a situation that lasts, once in a run.
-    pub fn reach_once(&mut self, situation: Situation) {
+    pub(crate) fn reach_once(&mut self, situation: Situation) {
         self.0[situation as usize] = 1;
     }
 

@@ -26,7 +26,7 @@ const PLACED: usize = 32;
 
 /// The files of one engine.
 #[derive(Clone, Debug, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     files: Vec<File>,
     removed: Vec<File>,
     /// Durable files as of the last copy.
@@ -81,7 +81,7 @@ struct Pending {
 
 /// How a disk damages acknowledged bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub(crate) enum Damage {
     /// Some bits flip.
     Rot,
     /// An acknowledged write never reached the disk: there are zeros in its place.
@@ -105,7 +105,7 @@ pub enum Damage {
 
 impl Damage {
     /// All kinds of damage to one file.
-    pub const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Rot,
         Self::LostWrite,
         Self::Misdirected,
@@ -114,10 +114,10 @@ impl Damage {
         Self::OldCopy,
     ];
     /// All kinds of loss of a whole disk.
-    pub const WHOLE: [Self; 3] = [Self::Wiped, Self::PutBack, Self::Swapped];
+    pub(crate) const WHOLE: [Self; 3] = [Self::Wiped, Self::PutBack, Self::Swapped];
 
     /// The name in scenarios and traces.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Rot => "rot",
             Self::LostWrite => "lost-write",
@@ -134,7 +134,7 @@ impl Damage {
 
 /// The effect of a power cut on unsynced writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
+pub(crate) enum Cut {
     /// All of them are lost.
     Clean,
     /// Each sector is kept, lost or torn, in any order.
@@ -143,13 +143,13 @@ pub enum Cut {
 
 impl Disk {
     /// The synced length that the next write to a file records.
-    pub fn known_synced(&mut self, id: FileId) -> usize {
+    pub(crate) fn known_synced(&mut self, id: FileId) -> usize {
         let file = self.files.iter_mut().rfind(|file| file.id == id);
         file.map_or(0, |file| std::mem::replace(&mut file.known, file.synced))
     }
 
     /// Takes a write, which is not durable yet. For `known_synced`, see [`Disk::known_synced`].
-    pub fn write(&mut self, id: FileId, offset: u64, bytes: Vec<u8>, known_synced: usize) {
+    pub(crate) fn write(&mut self, id: FileId, offset: u64, bytes: Vec<u8>, known_synced: usize) {
         let write = Pending { offset, bytes, known_synced, is_padding: false };
         self.file_or_new(id).pending.push_back(write);
     }
@@ -163,7 +163,7 @@ impl Disk {
     }
 
     /// Completes a sync of all writes to a file.
-    pub fn synced(&mut self, pool: &mut Pool, id: FileId) {
+    pub(crate) fn synced(&mut self, pool: &mut Pool, id: FileId) {
         self.sync_first(self.unsynced_writes(id), pool, id);
     }
 
@@ -196,7 +196,7 @@ impl Disk {
     }
 
     /// Deletes a file. A power cut may bring it back.
-    pub fn remove(&mut self, pool: &mut Pool, id: FileId) {
+    pub(crate) fn remove(&mut self, pool: &mut Pool, id: FileId) {
         let Some(at) = self.files.iter().position(|file| file.id == id) else { return };
         let mut file = self.files.remove(at);
         self.retained.keep(&file);
@@ -209,7 +209,7 @@ impl Disk {
     }
 
     /// Makes all written bytes durable, as a clean stop does. A kill leaves the disk as it is.
-    pub fn process_gone(&mut self, pool: &mut Pool) {
+    pub(crate) fn process_gone(&mut self, pool: &mut Pool) {
         for file in &mut self.files {
             file.write_back(pool);
             file.named = true;
@@ -218,7 +218,7 @@ impl Disk {
     }
 
     /// Power is lost. Returns the number of torn sectors.
-    pub fn power_cut(&mut self, pool: &mut Pool, how: Cut, chance: &mut Chance) -> u64 {
+    pub(crate) fn power_cut(&mut self, pool: &mut Pool, how: Cut, chance: &mut Chance) -> u64 {
         let mut torn = 0;
         for file in &mut self.files {
             self.changed |= how == Cut::Torn && !file.pending.is_empty();
@@ -240,7 +240,7 @@ impl Disk {
 
     /// A device error: only part of the unsynced bytes is on disk. The page cache shows all of them
     /// and marks them as written (Rebello and others, ATC 2020).
-    pub fn failed(&mut self, pool: &mut Pool, chance: &mut Chance) {
+    pub(crate) fn failed(&mut self, pool: &mut Pool, chance: &mut Chance) {
         self.changed = true;
         for file in self.files.iter_mut().filter(|file| !file.pending.is_empty()) {
             file.cached = Some(file.written());
@@ -249,14 +249,14 @@ impl Disk {
     }
 
     /// The process cuts off its unsynced writes after a device error.
-    pub fn cut_unsynced(&mut self, pool: &mut Pool, chance: &mut Chance) {
+    pub(crate) fn cut_unsynced(&mut self, pool: &mut Pool, chance: &mut Chance) {
         for file in &mut self.files {
             file.lose_pending(pool, Cut::Clean, chance);
         }
     }
 
     /// A process opens the disk. It syncs the directory, and drops the page cache.
-    pub fn open(&mut self) {
+    pub(crate) fn open(&mut self) {
         self.removed.clear();
         for file in &mut self.files {
             file.named = true;
@@ -265,7 +265,7 @@ impl Disk {
     }
 
     /// Removes everything.
-    pub fn wipe(&mut self) {
+    pub(crate) fn wipe(&mut self) {
         self.changed = true;
         self.was_damaged = true;
         self.retained = Retained::default();
@@ -275,14 +275,14 @@ impl Disk {
     }
 
     /// Copies the files, for [`Disk::put_back`].
-    pub fn copy(&mut self) {
+    pub(crate) fn copy(&mut self) {
         let durable = self.files.iter().filter(|file| file.named);
         self.copied = durable.map(|file| (file.id, file.durable.clone())).collect();
         self.copied_end = self.synced_end;
     }
 
     /// Replaces all files by the copy.
-    pub fn put_back(&mut self) {
+    pub(crate) fn put_back(&mut self) {
         self.wipe();
         self.synced_end = self.copied_end;
         for (id, durable) in self.copied.clone() {
@@ -293,7 +293,7 @@ impl Disk {
     }
 
     /// Exchanges the durable files with the copy.
-    pub fn swap(&mut self) {
+    pub(crate) fn swap(&mut self) {
         let earlier = std::mem::take(&mut self.copied);
         let earlier_end = self.copied_end;
         self.copy();
@@ -306,12 +306,12 @@ impl Disk {
 
     /// Damages some file, at a place where recovery can tell damage from a torn tail. Returns the
     /// file and offset; `None` if there is no such place.
-    pub fn damage(&mut self, how: Damage, chance: &mut Chance) -> Option<(FileId, u64)> {
+    pub(crate) fn damage(&mut self, how: Damage, chance: &mut Chance) -> Option<(FileId, u64)> {
         self.damage_one_of(how, chance, |_| true)
     }
 
     /// The same, among some of the files.
-    pub fn damage_one_of(
+    pub(crate) fn damage_one_of(
         &mut self,
         how: Damage,
         chance: &mut Chance,
@@ -349,7 +349,7 @@ impl Disk {
     }
 
     /// Names and sizes of all files, in order.
-    pub fn listing(&self) -> Vec<(FileId, u64)> {
+    pub(crate) fn listing(&self) -> Vec<(FileId, u64)> {
         let mut listing: Vec<_> =
             self.files.iter().map(|file| (file.id, file.seen().len() as u64)).collect();
         listing.sort_unstable();
@@ -357,7 +357,7 @@ impl Disk {
     }
 
     /// The content of a file, as recovery reads it.
-    pub fn read(&self, id: FileId) -> FileContent<'_> {
+    pub(crate) fn read(&self, id: FileId) -> FileContent<'_> {
         let file = self.files.iter().find(|file| file.id == id && !file.unreadable);
         let hidden = file.and_then(|file| file.hidden.as_ref());
         let mut content = FileContent::from(file.map(File::seen));
@@ -367,7 +367,7 @@ impl Disk {
     }
 
     /// Names and sizes of the files that a clean power cut would leave now.
-    pub fn durable_listing(&self) -> Vec<(FileId, u64)> {
+    pub(crate) fn durable_listing(&self) -> Vec<(FileId, u64)> {
         let mut listing: Vec<_> = self
             .files
             .iter()
@@ -379,13 +379,13 @@ impl Disk {
     }
 
     /// The bytes of a file that a clean power cut would leave now.
-    pub fn durable(&self, id: FileId) -> Option<&[u8]> {
+    pub(crate) fn durable(&self, id: FileId) -> Option<&[u8]> {
         let file = self.files.iter().find(|file| file.id == id)?;
         (!file.unreadable).then_some(file.durable.as_slice())
     }
 
     /// Whether durable bytes were changed, other than by appending, since the last call.
-    pub fn has_changed(&mut self) -> bool {
+    pub(crate) fn has_changed(&mut self) -> bool {
         std::mem::take(&mut self.changed)
     }
 
@@ -398,13 +398,8 @@ impl Disk {
         self.files.iter().any(|file| !file.placed.is_empty())
     }
 
-    /// Total bytes of all files.
-    pub fn bytes(&self) -> u64 {
-        self.files.iter().map(|file| file.durable.len() as u64).sum()
-    }
-
     /// An operator has replaced the unreadable files.
-    pub fn readable_again(&mut self) {
+    pub(crate) fn readable_again(&mut self) {
         for file in &mut self.files {
             file.unreadable = false;
             if let Some((at, bytes)) = file.hidden.take() {

@@ -157,17 +157,17 @@ pub const FAULTS: usize = COUNT;
 
 impl Fault {
     /// Whether an event triggers it. All others are planned.
-    pub fn is_triggered(self) -> bool {
+    pub(crate) fn is_triggered(self) -> bool {
         self >= Self::CrashCandidate
     }
 
     /// Whether `draw` decides on it apart from the others, so that their random choices stay.
-    pub fn drawn_apart(self) -> bool {
+    pub(crate) fn drawn_apart(self) -> bool {
         matches!(self, Self::LeaseEnd | Self::Suspend | Self::CutOffOldLeader)
     }
 
     /// Whether it damages bytes that a disk had acknowledged.
-    pub fn damages(self) -> bool {
+    pub(crate) fn damages(self) -> bool {
         (Self::Rot..=Self::Wiped).contains(&self)
     }
 }

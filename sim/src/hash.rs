@@ -36,7 +36,7 @@ impl TraceHash {
 
     /// Adds bytes that were added before, by their hash.
     #[inline]
-    pub fn again(&mut self, tag: u8, whose: (u32, u32), sum: ByteHash) {
+    pub(crate) fn again(&mut self, tag: u8, whose: (u32, u32), sum: ByteHash) {
         self.number(tag, u64::from(whose.0) << 32 | u64::from(whose.1));
         self.number(tag, sum.0);
     }

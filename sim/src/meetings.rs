@@ -65,7 +65,7 @@ pub struct Meetings {
 
 impl Meetings {
     /// The number of runs in which both features have occurred.
-    pub fn in_run(&self, one: Feature, other: Feature) -> u64 {
+    pub(crate) fn in_run(&self, one: Feature, other: Feature) -> u64 {
         self.in_run[one as usize][other as usize]
     }
 

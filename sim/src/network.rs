@@ -5,7 +5,7 @@ use driftless_core::rng::Chance;
 use crate::queue::{MS, Time};
 
 /// The most nodes of a cluster: a set of links is one 64-bit number.
-pub const MOST_NODES: usize = 8;
+pub(crate) const MOST_NODES: usize = 8;
 
 /// A message that takes longer is late.
 const PROMPT: Time = 30 * MS;
@@ -16,10 +16,10 @@ pub struct Links(pub u64);
 
 impl Links {
     /// No link.
-    pub const NONE: Self = Self(0);
+    pub(crate) const NONE: Self = Self(0);
 
     /// The link from one node to another; nodes count from 0.
-    pub const fn one(from: usize, to: usize) -> Self {
+    pub(crate) const fn one(from: usize, to: usize) -> Self {
         Self(1 << (from * MOST_NODES + to))
     }
 
@@ -145,7 +145,7 @@ impl Default for NetworkSettings {
 
 /// The fate of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub(crate) enum Fate {
     /// It is lost.
     Lost,
     /// It arrives at this time.
@@ -164,18 +164,18 @@ pub enum Fate {
 
 /// The links between all nodes.
 #[derive(Debug)]
-pub struct Network {
+pub(crate) struct Network {
     nodes: usize,
     /// How all links behave.
-    pub settings: NetworkSettings,
+    pub(crate) settings: NetworkSettings,
     /// Links that carry nothing.
-    pub cut: Links,
+    pub(crate) cut: Links,
     /// Links whose messages wait.
-    pub held: Links,
+    pub(crate) held: Links,
     /// Links with little bandwidth.
-    pub slow: Links,
+    pub(crate) slow: Links,
     /// Links that carry no datagrams.
-    pub without_datagrams: Links,
+    pub(crate) without_datagrams: Links,
     /// Held links that have lost their connection. It is made again when they are released.
     broken: Links,
     /// For each link: when its last message arrives, when it is free again, and how much waits on
@@ -198,7 +198,7 @@ struct LinkState {
 
 impl Network {
     /// Links between this number of nodes, all of them working.
-    pub fn new(nodes: usize, settings: NetworkSettings) -> Self {
+    pub(crate) fn new(nodes: usize, settings: NetworkSettings) -> Self {
         assert!(nodes <= MOST_NODES, "a set of links is one 64-bit number");
         let state = vec![LinkState::default(); MOST_NODES * MOST_NODES];
         let none = Links::NONE;
@@ -216,12 +216,12 @@ impl Network {
     }
 
     /// Number of nodes.
-    pub fn nodes(&self) -> usize {
+    pub(crate) fn nodes(&self) -> usize {
         self.nodes
     }
 
     /// Decides what happens to a message between two engines.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         link: (usize, usize),
         length: usize,
@@ -333,7 +333,7 @@ impl Network {
 
     /// One end of a connection is gone. If the link to the other end is held, that end learns of it
     /// on release. Returns whether the link is held.
-    pub fn breaks_unseen(&mut self, (from, to): (usize, usize)) -> bool {
+    pub(crate) fn breaks_unseen(&mut self, (from, to): (usize, usize)) -> bool {
         let held = self.held.has(from, to);
         if held {
             self.broken.add(Links::one(from, to));
@@ -342,7 +342,7 @@ impl Network {
     }
 
     /// Bytes that wait for the link to be free.
-    pub fn unsent(&self, (from, to): (usize, usize), now: Time) -> usize {
+    pub(crate) fn unsent(&self, (from, to): (usize, usize), now: Time) -> usize {
         let waits = self.state[from * MOST_NODES + to].free_at.saturating_sub(now);
         let settings = &self.settings;
         let bytes = if self.slow.has(from, to) { settings.slow_bytes } else { settings.bytes };
@@ -350,12 +350,12 @@ impl Network {
     }
 
     /// Whether any link of a node is busy.
-    pub fn is_sending(&self, from: usize, now: Time) -> bool {
+    pub(crate) fn is_sending(&self, from: usize, now: Time) -> bool {
         self.state[from * MOST_NODES..][..self.nodes()].iter().any(|link| link.free_at > now)
     }
 
     /// The arrival time of a datagram; `None` if it is lost.
-    pub fn datagram(
+    pub(crate) fn datagram(
         &mut self,
         (from, to): (usize, usize),
         now: Time,
@@ -375,7 +375,7 @@ impl Network {
 
     /// Lets held links work again; nothing waits on them any more. Returns the links that had lost
     /// their connection.
-    pub fn release(&mut self, links: Links) -> Links {
+    pub(crate) fn release(&mut self, links: Links) -> Links {
         self.held.remove(links);
         let mut anew = self.broken;
         self.broken.remove(links);
@@ -387,7 +387,7 @@ impl Network {
     }
 
     /// Ends all network faults.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.cut = Links::NONE;
         self.held = Links::NONE;
         self.slow = Links::NONE;

@@ -12,7 +12,7 @@ use crate::network::NetworkSettings;
 use crate::queue::{MS, SECOND, Time};
 
 /// The most engines of a node.
-pub const MOST_ENGINES: usize = 8;
+pub(crate) const MOST_ENGINES: usize = 8;
 
 /// Everything that one run depends on.
 #[derive(Clone, Debug)]
@@ -423,14 +423,14 @@ impl Options {
     }
 
     /// Whether a fault may happen at all.
-    pub fn may(&self, fault: Fault) -> bool {
+    pub(crate) fn may(&self, fault: Fault) -> bool {
         self.faults.weights[fault as usize] > 0
     }
 }
 
 impl Workload {
     /// No clients.
-    pub fn none() -> Self {
+    pub(crate) fn none() -> Self {
         Self {
             clients: 0,
             keys: 1,
@@ -479,7 +479,7 @@ impl Workload {
 
 impl FaultSettings {
     /// No faults.
-    pub fn none() -> Self {
+    pub(crate) fn none() -> Self {
         Self { weights: [0; FAULTS], gap: 0, longest: SECOND, trigger: 0 }
     }
 }

@@ -10,20 +10,20 @@ const USUAL: usize = 256;
 
 /// Idle byte buffers.
 #[derive(Debug, Default)]
-pub struct Pool {
+pub(crate) struct Pool {
     idle: Vec<Vec<u8>>,
 }
 
 impl Pool {
     /// An empty buffer.
     #[inline]
-    pub fn take(&mut self) -> Vec<u8> {
+    pub(crate) fn take(&mut self) -> Vec<u8> {
         self.idle.pop().unwrap_or_else(|| Vec::with_capacity(USUAL))
     }
 
     /// A buffer that holds a copy of `bytes`.
     #[inline]
-    pub fn copy(&mut self, bytes: &[u8]) -> Vec<u8> {
+    pub(crate) fn copy(&mut self, bytes: &[u8]) -> Vec<u8> {
         let mut buffer = self.take();
         buffer.extend_from_slice(bytes);
         buffer
@@ -31,7 +31,7 @@ impl Pool {
 
     /// Takes a buffer back.
     #[inline]
-    pub fn give(&mut self, mut buffer: Vec<u8>) {
+    pub(crate) fn give(&mut self, mut buffer: Vec<u8>) {
         if self.idle.len() < KEEP && buffer.capacity() > 0 && buffer.capacity() <= LARGEST {
             buffer.clear();
             self.idle.push(buffer);

@@ -10,33 +10,33 @@ pub const SECOND: Time = 1_000 * MS;
 
 /// Scheduled events. Those of the same moment keep the order in which they were scheduled.
 #[derive(Debug)]
-pub struct Queue<T> {
+pub(crate) struct Queue<T> {
     /// Sorted, the next event last. Most new events are due soon, so few others have to move.
     events: Vec<(Time, T)>,
 }
 
 impl<T> Queue<T> {
     /// An empty queue.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { events: Vec::new() }
     }
 
     /// Schedules an event for the moment `at`.
     #[inline]
-    pub fn push(&mut self, at: Time, event: T) {
+    pub(crate) fn push(&mut self, at: Time, event: T) {
         let place = self.events.partition_point(|(other, _)| *other > at);
         self.events.insert(place, (at, event));
     }
 
     /// The moment of the next event.
     #[inline]
-    pub fn next_at(&self) -> Option<Time> {
+    pub(crate) fn next_at(&self) -> Option<Time> {
         self.events.last().map(|(at, _)| *at)
     }
 
     /// Takes the next event.
     #[inline]
-    pub fn pop(&mut self) -> Option<(Time, T)> {
+    pub(crate) fn pop(&mut self) -> Option<(Time, T)> {
         self.events.pop()
     }
 

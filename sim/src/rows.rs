@@ -35,7 +35,7 @@ impl Default for RowCounts {
 
 impl RowCounts {
     /// A client has got an answer in RESP.
-    pub fn answered(&mut self, spec: &Spec, answer: &[u8]) {
+    pub(crate) fn answered(&mut self, spec: &Spec, answer: &[u8]) {
         let count = &mut self.counts[spec.id.at()];
         match answer {
             b"+QUEUED\r\n" => {}
@@ -45,7 +45,7 @@ impl RowCounts {
     }
 
     /// A log has committed a command.
-    pub fn logged(&mut self, spec: &Spec) {
+    pub(crate) fn logged(&mut self, spec: &Spec) {
         self.counts[spec.id.at()].logged += 1;
     }
 

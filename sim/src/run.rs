@@ -66,7 +66,7 @@ pub fn run_traced(options: Options, trace: Trace) -> (Outcome, Trace) {
 }
 
 /// The result of a run.
-pub fn report(world: &mut World) -> Outcome {
+pub(crate) fn report(world: &mut World) -> Outcome {
     world.counts.coverage.collect_tally();
     let failed = world
         .violation()

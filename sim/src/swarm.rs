@@ -87,7 +87,7 @@ pub fn swarm(
 }
 
 /// The same, but it skips the seeds for which `world` returns nothing.
-pub fn swarm_some(
+pub(crate) fn swarm_some(
     seeds: Range<u64>,
     jobs: usize,
     world: &(dyn Fn(u64) -> Option<Options> + Sync),

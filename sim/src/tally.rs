@@ -13,7 +13,6 @@ macro_rules! counted {
     ($(#[$doc:meta])* $name:ident in $field:ident { $($(#[$about:meta])* $variant:ident,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        #[non_exhaustive]
         pub enum $name { $($(#[$about])* $variant,)* }
 
         impl $name {

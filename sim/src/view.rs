@@ -104,16 +104,20 @@ impl View {
     }
 
     fn filter(&self) -> Filter {
-        let mut filter = Filter::default();
-        filter.details = self.all;
-        filter.kinds =
-            if self.story { vec!["script".into(), "answer".into()] } else { self.kind.clone() };
-        filter.nodes.clone_from(&self.node);
-        filter.clients.clone_from(&self.client);
-        filter.partitions.clone_from(&self.partition);
-        filter.from = self.from;
-        filter.until = self.until;
-        filter
+        Filter {
+            details: self.all,
+            kinds: if self.story {
+                vec!["script".into(), "answer".into()]
+            } else {
+                self.kind.clone()
+            },
+            nodes: self.node.clone(),
+            clients: self.client.clone(),
+            partitions: self.partition.clone(),
+            from: self.from,
+            until: self.until,
+            ..Filter::default()
+        }
     }
 }
 

@@ -6,7 +6,6 @@ use crate::string;
 
 /// The white space to add to a text. The default adds none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Layout<'a> {
     /// Begins a line, once for each level.
     pub indent: &'a [u8],

@@ -22,7 +22,7 @@ mod varint;
 pub use compact::{Document, Invalid, compact};
 pub use edit::Edit;
 pub use layout::Layout;
-pub use limit::{DEPTH_MAX, Limit, MATCHES_MAX, PATH_BYTES_MAX, Steps};
+pub use limit::{Limit, PATH_BYTES_MAX, Steps};
 pub use matches::Matches;
 pub use number::Number;
 pub use path::{Path, Place};

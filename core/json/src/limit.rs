@@ -3,11 +3,11 @@
 use core::fmt;
 
 /// How many arrays and objects may lie inside each other.
-pub const DEPTH_MAX: usize = 128;
+pub(crate) const DEPTH_MAX: usize = 128;
 /// The length of a path. It is enough for a filter that lists a thousand identifiers.
 pub const PATH_BYTES_MAX: usize = 64 << 10;
 /// The values that one path may match. Each takes about 20 bytes during a write.
-pub const MATCHES_MAX: usize = 1 << 20;
+pub(crate) const MATCHES_MAX: usize = 1 << 20;
 
 /// The steps for visiting or comparing a value, beside one for each of its bytes.
 pub(crate) const VALUE_STEPS: usize = 16;
@@ -20,15 +20,14 @@ pub(crate) const COPIED_BYTES_PER_STEP: usize = 4;
 
 /// Why work on a document has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Limit {
     /// It has reached the pause of its [`Steps`]. Without the pause, it might succeed.
     Pause,
     /// It takes more steps than the size of its documents allows.
     Steps,
-    /// A path matches more than [`MATCHES_MAX`] values.
+    /// A path matches more than `MATCHES_MAX` values.
     Matches,
-    /// The result would have more than [`DEPTH_MAX`] levels.
+    /// The result would have more than `DEPTH_MAX` levels.
     Depth,
 }
 

@@ -79,7 +79,6 @@ pub(crate) struct Operator {
 
 /// The place that a path names, whether or not a value is there.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Place<'a> {
     /// The whole document.
     Root,

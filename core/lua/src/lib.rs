@@ -23,7 +23,7 @@ mod value;
 pub use compiler::outline::{Argument, HostCall, calls_only};
 pub use cost::{Limit, Limits};
 pub use library::{Library, LibraryBuilder};
-pub use number::{format_number, parse_number};
+pub use number::parse_number;
 pub use program::{Program, SyntaxError};
 pub use run::{Failure, Inputs, Position, Run, Stop};
 pub use value::{Str, Table, Unpacked, Value};

@@ -5,7 +5,7 @@ use alloc::{format, string::String, vec::Vec};
 use crate::error::until_nul;
 
 /// Appends `number` as Lua prints it, which is `%.14g`.
-pub fn format_number(number: f64, out: &mut Vec<u8>) {
+pub(crate) fn format_number(number: f64, out: &mut Vec<u8>) {
     if is_plain_integer(number) {
         return format_integer(number as i64, out);
     }

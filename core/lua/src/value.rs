@@ -83,7 +83,7 @@ impl Value {
     /// `true`.
     pub const TRUE: Self = Self::tagged(SIMPLE, 2);
     /// `cjson.null`.
-    pub const NULL: Self = Self::tagged(SIMPLE, 3);
+    pub(crate) const NULL: Self = Self::tagged(SIMPLE, 3);
 
     /// The function of the host that has this number. A call of it stops the run with
     /// [`Stop::Host`](crate::Stop::Host).
@@ -129,7 +129,7 @@ impl Value {
 
     /// Whether this is neither `nil` nor `false`.
     #[inline]
-    pub fn is_truthy(self) -> bool {
+    pub(crate) fn is_truthy(self) -> bool {
         self.0 | 1 != Self::FALSE.0
     }
 

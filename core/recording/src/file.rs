@@ -7,7 +7,7 @@ use driftless_core::VERSION;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The number of the format.
-pub const FORMAT: u32 = 4;
+pub(crate) const FORMAT: u32 = 4;
 /// The extension of the files.
 pub const EXTENSION: &str = "recording";
 

@@ -22,7 +22,6 @@ const STOP_WORDS: [&str; 33] = [
 
 /// Which keys an index covers, and what it takes from them.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Definition {
     /// Whether it covers JSON documents. Otherwise it covers hashes.
     pub is_on_json: bool,

@@ -11,7 +11,6 @@ const QUOTED_BYTES: usize = 64;
 
 /// Why work has stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Error {
     /// It has reached the pause of its steps. Without the pause, it might succeed.
     Pause,

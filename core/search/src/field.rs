@@ -16,7 +16,6 @@ const TYPES: [&str; 6] = ["TEXT", "TAG", "NUMERIC", "VECTOR", "GEO", "GEOSHAPE"]
 
 /// Where a value comes from, and how it is indexed.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Field {
     /// The field of a hash, or the path in a JSON document.
     pub identifier: Vec<u8>,

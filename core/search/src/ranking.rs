@@ -14,7 +14,6 @@ const LENGTH_EFFECT: f64 = 0.75;
 
 /// A document that matches a query.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Hit<'a> {
     /// The name of its key.
     pub key: &'a [u8],
@@ -30,7 +29,6 @@ pub struct Hit<'a> {
 
 /// The hits that may reach a page.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Ranking<'a> {
     /// The number of all hits.
     pub total: u64,
@@ -66,7 +64,6 @@ impl Ranking<'_> {
 /// What BM25 needs to know of all documents. Its counts are whole numbers, so their sums do not
 /// depend on how the documents are divided.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Statistics {
     /// The number of documents.
     pub documents: u64,

@@ -9,7 +9,6 @@ use crate::words::{Words, keyword};
 
 /// A query with its options.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Request<'a> {
     /// Whether the reply has the fields of each hit.
     pub has_contents: bool,

@@ -17,7 +17,6 @@ const SUMS: usize = 16;
 
 /// The options of a vector field.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Shape {
     /// The number of its elements.
     pub dimensions: usize,

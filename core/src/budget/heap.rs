@@ -13,7 +13,6 @@ const LEAST_PART: usize = 8;
 /// A measurement of the whole process. The last part of its limit is a *reserve*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
 pub struct Heap {
     /// The bytes that the process may use.
     pub limit: usize,

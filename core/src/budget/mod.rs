@@ -33,7 +33,6 @@ const SPARE_PART: usize = 8;
 
 /// Something whose memory grows with clients, data, partitions or time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Holder {
     /// Keys and their tables. The share is the default of `maxmemory`: see [`crate::room`].
     Keys,

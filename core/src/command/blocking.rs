@@ -155,13 +155,13 @@ pub(super) const ROWS: &[Spec] = &[
 
 impl Spec {
     /// Whether the command waits for an element.
-    pub fn waits_for_element(&self) -> bool {
+    pub(crate) fn waits_for_element(&self) -> bool {
         self.has(WRITE | BLOCKING) && !self.may_wait_for_entries()
     }
 }
 
 /// The type of the elements that a command waits for.
-pub fn awaited_kind(spec: &Spec) -> Type {
+pub(crate) fn awaited_kind(spec: &Spec) -> Type {
     match spec.categories {
         LIST => Type::List,
         SORTEDSET => Type::SortedSet,
@@ -170,7 +170,7 @@ pub fn awaited_kind(spec: &Spec) -> Type {
 }
 
 /// The keys from which a command takes an element, in order.
-pub fn awaited_keys<'a>(spec: &Spec, args: &'a Args<'_>) -> impl Iterator<Item = &'a [u8]> {
+pub(crate) fn awaited_keys<'a>(spec: &Spec, args: &'a Args<'_>) -> impl Iterator<Item = &'a [u8]> {
     let all = spec.may_wait_for_entries();
     spec.keys_in(args)
         .filter(move |(_, keys)| all || keys.access & DELETE != 0)

@@ -52,18 +52,18 @@ struct Writes {
 
 /// The arguments of CHANGES, without the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangesOptions<'a> {
+pub(crate) struct ChangesOptions<'a> {
     /// Return changes later than this. `None` asks for the place of the newest change alone.
-    pub after: Option<Version>,
+    pub(crate) after: Option<Version>,
     /// Names must match this glob.
-    pub pattern: Option<&'a [u8]>,
+    pub(crate) pattern: Option<&'a [u8]>,
     /// About how many changes to return.
-    pub count: usize,
+    pub(crate) count: usize,
 }
 
 impl<'a> ChangesOptions<'a> {
     /// Reads the arguments behind the partition. `Err` is the error to reply with.
-    pub fn parse(args: &Args<'a>) -> Result<Self, &'static str> {
+    pub(crate) fn parse(args: &Args<'a>) -> Result<Self, &'static str> {
         let after = match args.at(2) {
             b"$" => None,
             place => Some(Version(parse_place(place).ok_or(texts::INVALID_PLACE)?)),

@@ -147,7 +147,12 @@ pub(super) const ROWS: &[Spec] = &[
 ];
 
 /// The answer to one name in SUBSCRIBE or UNSUBSCRIBE. `left` is the number of subscriptions.
-pub fn put_subscription(word: &str, name: Option<&[u8]>, left: usize, reply: &mut Reply<'_>) {
+pub(crate) fn put_subscription(
+    word: &str,
+    name: Option<&[u8]>,
+    left: usize,
+    reply: &mut Reply<'_>,
+) {
     reply.push(3);
     reply.bulk(word.as_bytes());
     match name {
@@ -158,7 +163,7 @@ pub fn put_subscription(word: &str, name: Option<&[u8]>, left: usize, reply: &mu
 }
 
 /// Encodes a message for a subscriber. `pattern` is the one that it has subscribed to.
-pub fn encode_message(
+pub(crate) fn encode_message(
     proto: Proto,
     pattern: Option<&[u8]>,
     shard: bool,
@@ -186,7 +191,7 @@ pub(crate) fn begin_message(reply: &mut Reply<'_>, pattern: Option<&[u8]>, shard
 }
 
 /// Whether a channel is for events of keys. Every partition sends messages there.
-pub fn is_of_events(channel: &[u8]) -> bool {
+pub(crate) fn is_of_events(channel: &[u8]) -> bool {
     channel.starts_with(b"__keyspace@") || channel.starts_with(b"__keyevent@")
 }
 
@@ -207,12 +212,12 @@ impl<T> ByChannel<T> {
     }
 
     /// The values of one kind, by name.
-    pub fn of_mut(&mut self, kind: ChannelKind) -> &mut BTreeMap<Vec<u8>, T> {
+    pub(crate) fn of_mut(&mut self, kind: ChannelKind) -> &mut BTreeMap<Vec<u8>, T> {
         &mut self.0[kind as usize]
     }
 
     /// The values that a message concerns, each with its pattern, if it is that of a pattern.
-    pub fn matching(
+    pub(crate) fn matching(
         &self,
         shard: bool,
         channel: &[u8],
@@ -226,11 +231,11 @@ impl<T> ByChannel<T> {
 }
 
 /// The number of subscribers that each of several parties has.
-pub type Subscribers<P> = ByChannel<Vec<(P, u32)>>;
+pub(crate) type Subscribers<P> = ByChannel<Vec<(P, u32)>>;
 
 impl<P: Copy + PartialEq> Subscribers<P> {
     /// Sets the number of one party. Returns the sum of all.
-    pub fn set(&mut self, kind: ChannelKind, name: &[u8], party: P, count: u32) -> u32 {
+    pub(crate) fn set(&mut self, kind: ChannelKind, name: &[u8], party: P, count: u32) -> u32 {
         let all = self.of_mut(kind);
         let counts = match all.get_mut(name) {
             Some(counts) => counts,
@@ -249,7 +254,7 @@ impl<P: Copy + PartialEq> Subscribers<P> {
     }
 
     /// Forgets a party.
-    pub fn remove(&mut self, party: P) {
+    pub(crate) fn remove(&mut self, party: P) {
         for all in &mut self.0 {
             all.retain(|_, counts| {
                 counts.retain(|(known, _)| *known != party);
@@ -299,7 +304,7 @@ impl<P: Copy + PartialEq> Subscribers<P> {
     }
 
     /// Encodes the sum of each name.
-    pub fn put_sums(&self, buffer: &mut Vec<u8>) {
+    pub(crate) fn put_sums(&self, buffer: &mut Vec<u8>) {
         for kind in ChannelKind::ALL {
             for (name, counts) in self.of(kind) {
                 put_u8(buffer, kind as u8);
@@ -310,7 +315,7 @@ impl<P: Copy + PartialEq> Subscribers<P> {
     }
 
     /// Replaces the numbers of one party by encoded sums.
-    pub fn take_sums(&mut self, party: P, bytes: &[u8]) -> Result<(), Malformed> {
+    pub(crate) fn take_sums(&mut self, party: P, bytes: &[u8]) -> Result<(), Malformed> {
         self.remove(party);
         let mut reader = Reader::new(bytes);
         while !reader.is_empty() {

@@ -11,7 +11,7 @@ use crate::resp::Args;
 use crate::store::Store;
 
 /// The answer to such a command.
-pub const CLOSED: &str = "TRYAGAIN The keyspace changes its kind; nothing was done";
+pub(crate) const CLOSED: &str = "TRYAGAIN The keyspace changes its kind; nothing was done";
 
 /// These ask all partitions, whichever keyspace their client has selected.
 const OF_NO_KEYSPACE: [CommandId; 2] =
@@ -19,7 +19,12 @@ const OF_NO_KEYSPACE: [CommandId; 2] =
 
 /// Whether a command uses a keyspace that a store has closed.
 #[inline]
-pub fn meets_closed(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, store: &Store) -> bool {
+pub(crate) fn meets_closed(
+    spec: &Spec,
+    keyspace: Keyspace,
+    args: &Args<'_>,
+    store: &Store,
+) -> bool {
     // A closed keyspace is empty, so most commands need no look at the list.
     store.may_have_closed()
         && (store.len(keyspace) == 0 || spec.scope == Scope::Exec || crosses_keyspaces(spec))

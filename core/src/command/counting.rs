@@ -18,7 +18,6 @@ const PROBES: [&str; 5] = ["auth", "hello", "info", "ping", "ring|status"];
 
 /// How a command counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Counting {
     /// It stands for a request of a user.
     Counted,

@@ -73,7 +73,7 @@ impl Reason {
 
 /// A command that an eventual keyspace refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unmergeable {
+pub(crate) struct Unmergeable {
     name: &'static str,
     option: Option<&'static str>,
     reason: &'static str,
@@ -82,7 +82,7 @@ pub struct Unmergeable {
 impl Unmergeable {
     /// Replies with an error that names the command and the reason.
     #[cold]
-    pub fn put(&self, reply: &mut Reply<'_>) {
+    pub(crate) fn put(&self, reply: &mut Reply<'_>) {
         let name = self.name.to_ascii_uppercase().replace('|', " ");
         let reason = self.reason;
         let (space, option) = self.option.map_or(("", ""), |option| (" ", option));
@@ -118,7 +118,7 @@ pub(crate) fn rewrites(spec: &Spec, args: &Args<'_>) -> bool {
 /// Why an eventual keyspace refuses a command, if it does. For EXEC, that is the first refusal
 /// within the transaction.
 #[inline]
-pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmergeable> {
+pub(crate) fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmergeable> {
     let name = spec.name;
     match spec.merging_of(args) {
         Merging::Refused(reason) => Some(Unmergeable { name, option: None, reason: reason.text() }),

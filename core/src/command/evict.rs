@@ -9,7 +9,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::{Store, Version};
 
 /// Appends the operation that removes these keys, unless they have other versions by then.
-pub fn encode_evict<'k>(keys: impl Iterator<Item = (Key<'k>, Version)>, op: &mut Vec<u8>) {
+pub(crate) fn encode_evict<'k>(keys: impl Iterator<Item = (Key<'k>, Version)>, op: &mut Vec<u8>) {
     put_u8(op, EVICT);
     for (key, version) in keys {
         put_u8(op, key.keyspace.0);

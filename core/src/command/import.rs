@@ -23,7 +23,7 @@ use crate::store::retime;
 use crate::time::{Stamp, WallTime};
 
 /// The command. Only nodes may send it.
-pub const RING_IMPORT: CommandId = CommandId::named("ring|import");
+pub(crate) const RING_IMPORT: CommandId = CommandId::named("ring|import");
 
 /// Keys that one import visits while it removes those of earlier attempts.
 const SWEPT: usize = 1_024;
@@ -57,7 +57,7 @@ pub struct Import {
 
 /// The answers to the command, as integers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Imported {
+pub(crate) enum Imported {
     /// Send the next import.
     Done,
     /// Send this one again.
@@ -235,7 +235,7 @@ impl Import {
 
 impl Imported {
     /// Reads an answer. After an error or a lost answer, the import is sent again.
-    pub fn of(answer: &[u8]) -> Self {
+    pub(crate) fn of(answer: &[u8]) -> Self {
         match answer {
             b":0\r\n" => Self::Done,
             b":2\r\n" => Self::Refused,

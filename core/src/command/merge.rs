@@ -12,7 +12,7 @@ use crate::resp::{Items, Reply, Value, decode};
 /// Merges `parts`: the encoded answers of the partitions, in the protocol version of `reply`.
 /// `order` has the part of each key (only [`Merge::ByKey`] needs it). If a part failed, its error
 /// is the answer. `Err`: the parts are no answers to the command, and nothing is written.
-pub fn merge(
+pub(crate) fn merge(
     how: Merge,
     parts: &[&[u8]],
     order: impl Iterator<Item = usize>,

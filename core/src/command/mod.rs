@@ -91,24 +91,26 @@ pub(crate) use across::{
 };
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};
-pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
+pub(crate) use blocking::{awaited_keys, awaited_kind};
+pub use blocking::{put_back, timeout};
 pub(crate) use budget::{Budget, SavedBudget};
-pub use changes::ChangesOptions;
+pub(crate) use changes::ChangesOptions;
 pub(crate) use channels::begin_message;
-pub use channels::{
-    ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
-};
-pub use closed::{CLOSED, meets_closed};
+pub use channels::{ByChannel, ChannelKind};
+pub(crate) use channels::{Subscribers, encode_message, is_of_events, put_subscription};
+pub(crate) use closed::{CLOSED, meets_closed};
 use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use counting::Counting;
 pub(crate) use cursor::{Cursor, ScanStep};
 pub(crate) use eventual::rewrites;
-pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
-pub use evict::encode_evict;
+pub use eventual::{Merging, Reason};
+pub(crate) use eventual::{Unmergeable, refusal_in_eventual};
+pub(crate) use evict::encode_evict;
 pub(crate) use flush::{Effect, is_flush};
 pub(crate) use guard::{Guard, broken_guard};
-pub use import::{Import, Imported, RING_IMPORT};
+pub use import::Import;
+pub(crate) use import::{Imported, RING_IMPORT};
 pub(crate) use key_counts::{KEY_COUNTS, KeyCounts};
 pub(crate) use key_range::{KEYRANGE, KEYRANGE_STEP, RangeQuery};
 pub(crate) use keyspaces::{
@@ -119,15 +121,16 @@ pub(crate) use likeness::Likeness;
 pub(crate) use long::{Identity, can_run_later, reply_bound};
 pub use long::{LongCommand, LongResult, keys_of};
 pub(crate) use long_call::{Detour, LongCall};
-pub use merge::merge;
+pub(crate) use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
 pub use operation::{
-    Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
-    encode_seal, is_import, items_for, verify, writes_users, written,
+    Applied, apply, check, encode, encode_bounded, encode_close, encode_expire, encode_seal,
+    is_import, verify,
 };
 pub(crate) use operation::{BeforeReturn, apply_within, encode_audience, encode_quota, reads_any};
+pub(crate) use operation::{SEALED, items_for, writes_users, written};
 pub(crate) use operation::{
     changes_indexes, consulted, encode_offset, encode_trace_removals, offset_in,
 };
@@ -138,10 +141,10 @@ pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
 pub(crate) use restore::restoring_modules;
 pub(crate) use ring::closes_keyspace;
-pub use ring::{RING_APPLY, named_node, stored_ring};
+pub(crate) use ring::{RING_APPLY, named_node, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub(crate) use run::{Stop, read_within};
-pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
+pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan};
 pub(crate) use scan::{Start, put_step};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{

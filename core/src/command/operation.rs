@@ -64,7 +64,7 @@ const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
 /// The answer to a command whose partition is sealed or gone.
-pub const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
+pub(crate) const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
 
 /// A buffer for the places of more arguments is freed after use.
 const PLACES_KEPT: usize = 4096;
@@ -194,7 +194,7 @@ pub(crate) fn offset_in(op: &[u8]) -> Option<Offset> {
 
 /// Visits the names of the keys that a write may change. `None` stands for every key.
 #[inline]
-pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
+pub(crate) fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
     if spec.is_plain {
         return visit(Some(args.at(1)));
     }
@@ -297,7 +297,7 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
 }
 
 /// Whether an operation may change the users of the cluster.
-pub fn writes_users(op: &[u8]) -> bool {
+pub(crate) fn writes_users(op: &[u8]) -> bool {
     is_import(op) || command_of(op).is_some_and(|command| command.keyspace == Keyspace::USERS)
 }
 
@@ -350,7 +350,7 @@ pub enum Applied {
 
 /// The items that take as long as it takes to copy this many bytes.
 #[inline]
-pub fn items_for(bytes: usize) -> usize {
+pub(crate) fn items_for(bytes: usize) -> usize {
     bytes / 2048
 }
 

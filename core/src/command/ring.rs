@@ -23,7 +23,7 @@ use crate::ring::{
 use crate::store::Store;
 
 /// The command by which the leader of partition 0 changes the ring. Nobody else may send it.
-pub const RING_APPLY: CommandId = CommandId::named("ring|apply");
+pub(crate) const RING_APPLY: CommandId = CommandId::named("ring|apply");
 
 const SET: CommandId = CommandId::named("ring|set");
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"ring" };
@@ -104,12 +104,12 @@ pub(super) const ROWS: &[Spec] = &[
 ];
 
 /// The ring in a replica of partition 0.
-pub fn stored_ring(store: &Store) -> Option<Ring> {
+pub(crate) fn stored_ring(store: &Store) -> Option<Ring> {
     Ring::decode(&store.get(KEY)?.text().ok()?.to_vec()).ok()
 }
 
 /// The node that DRAIN, UNDRAIN or REMOVE names.
-pub fn named_node(args: &Args<'_>) -> Option<NodeId> {
+pub(crate) fn named_node(args: &Args<'_>) -> Option<NodeId> {
     core::str::from_utf8(args.at(2)).ok()?.parse().ok().map(NodeId)
 }
 

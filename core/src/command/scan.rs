@@ -144,7 +144,7 @@ fn refusal_of(option: &[u8]) -> &'static str {
 
 /// Reads the cursor of SCAN as Redis does, with the rules of `strtoul`: any number of 64 bits, 0
 /// without digits, and -1 is the highest.
-pub fn scan_cursor(text: &[u8]) -> Result<u64, &'static str> {
+pub(crate) fn scan_cursor(text: &[u8]) -> Result<u64, &'static str> {
     let (negative, digits) = match text {
         [] => return Ok(0),
         [b'-', digits @ ..] => (true, digits),

@@ -410,31 +410,29 @@ pub mod flag {
     /// May keep the client waiting.
     pub const BLOCKING: u32 = 1 << 6;
     /// Even while loading.
-    pub const LOADING: u32 = 1 << 7;
+    pub(crate) const LOADING: u32 = 1 << 7;
     /// Even where data are stale.
     pub const STALE: u32 = 1 << 8;
     /// Not shown by MONITOR.
-    pub const SKIP_MONITOR: u32 = 1 << 9;
+    pub(crate) const SKIP_MONITOR: u32 = 1 << 9;
     /// Not in the slow log.
-    pub const SKIP_SLOWLOG: u32 = 1 << 10;
-    /// Even in a slot that is being imported.
-    pub const ASKING: u32 = 1 << 11;
+    pub(crate) const SKIP_SLOWLOG: u32 = 1 << 10;
     /// Takes constant or logarithmic time.
-    pub const FAST: u32 = 1 << 12;
+    pub(crate) const FAST: u32 = 1 << 12;
     /// Before authentication as well.
-    pub const NO_AUTH: u32 = 1 << 13;
+    pub(crate) const NO_AUTH: u32 = 1 << 13;
     /// May be replicated although it is no write.
-    pub const MAY_REPLICATE: u32 = 1 << 14;
+    pub(crate) const MAY_REPLICATE: u32 = 1 << 14;
     /// May have no keys, although it can have some.
-    pub const NO_MANDATORY_KEYS: u32 = 1 << 15;
+    pub(crate) const NO_MANDATORY_KEYS: u32 = 1 << 15;
     /// Not while loading in the background.
-    pub const NO_ASYNC_LOADING: u32 = 1 << 16;
+    pub(crate) const NO_ASYNC_LOADING: u32 = 1 << 16;
     /// Not within a transaction.
     pub const NO_MULTI: u32 = 1 << 17;
     /// The arguments decide where its keys are. The table sets this.
-    pub const MOVABLEKEYS: u32 = 1 << 18;
+    pub(crate) const MOVABLEKEYS: u32 = 1 << 18;
     /// Even while a script runs.
-    pub const ALLOW_BUSY: u32 = 1 << 19;
+    pub(crate) const ALLOW_BUSY: u32 = 1 << 19;
 }
 
 /// Categories of access control lists.
@@ -472,21 +470,21 @@ pub mod category {
     /// Changes keys.
     pub const WRITE: u32 = 1 << 2;
     /// Sets.
-    pub const SET: u32 = 1 << 3;
+    pub(crate) const SET: u32 = 1 << 3;
     /// Sorted sets.
-    pub const SORTEDSET: u32 = 1 << 4;
+    pub(crate) const SORTEDSET: u32 = 1 << 4;
     /// Lists.
-    pub const LIST: u32 = 1 << 5;
+    pub(crate) const LIST: u32 = 1 << 5;
     /// Hashes.
-    pub const HASH: u32 = 1 << 6;
+    pub(crate) const HASH: u32 = 1 << 6;
     /// Strings.
-    pub const STRING: u32 = 1 << 7;
+    pub(crate) const STRING: u32 = 1 << 7;
     /// Bits of strings.
-    pub const BITMAP: u32 = 1 << 8;
+    pub(crate) const BITMAP: u32 = 1 << 8;
     /// Estimates of how many members a set has.
-    pub const HYPERLOGLOG: u32 = 1 << 9;
+    pub(crate) const HYPERLOGLOG: u32 = 1 << 9;
     /// Places on the globe.
-    pub const GEO: u32 = 1 << 10;
+    pub(crate) const GEO: u32 = 1 << 10;
     /// Streams.
     pub const STREAM: u32 = 1 << 11;
     /// Channels.
@@ -494,23 +492,23 @@ pub mod category {
     /// For operators.
     pub const ADMIN: u32 = 1 << 13;
     /// Takes constant or logarithmic time.
-    pub const FAST: u32 = 1 << 14;
+    pub(crate) const FAST: u32 = 1 << 14;
     /// All that is not fast.
-    pub const SLOW: u32 = 1 << 15;
+    pub(crate) const SLOW: u32 = 1 << 15;
     /// May keep the client waiting.
     pub const BLOCKING: u32 = 1 << 16;
     /// To be used with care.
-    pub const DANGEROUS: u32 = 1 << 17;
+    pub(crate) const DANGEROUS: u32 = 1 << 17;
     /// Connections.
     pub const CONNECTION: u32 = 1 << 18;
     /// Transactions.
-    pub const TRANSACTION: u32 = 1 << 19;
+    pub(crate) const TRANSACTION: u32 = 1 << 19;
     /// Scripts.
     pub const SCRIPTING: u32 = 1 << 20;
     /// JSON documents.
-    pub const JSON: u32 = 1 << 21;
+    pub(crate) const JSON: u32 = 1 << 21;
     /// Search indexes.
-    pub const SEARCH: u32 = 1 << 22;
+    pub(crate) const SEARCH: u32 = 1 << 22;
 }
 
 /// The use of a key by a command.
@@ -529,13 +527,13 @@ pub mod access {
         "not_key",
     ];
     /// Reads the value.
-    pub const RO: u32 = 1;
+    pub(crate) const RO: u32 = 1;
     /// Reads and changes the value.
-    pub const RW: u32 = 1 << 1;
+    pub(crate) const RW: u32 = 1 << 1;
     /// Overwrites the value.
-    pub const OW: u32 = 1 << 2;
+    pub(crate) const OW: u32 = 1 << 2;
     /// Removes the key.
-    pub const RM: u32 = 1 << 3;
+    pub(crate) const RM: u32 = 1 << 3;
     /// Returns, copies or compares the value.
     pub const ACCESS: u32 = 1 << 4;
     /// Changes the value, and may use the old one.
@@ -550,5 +548,5 @@ pub mod access {
     pub const NOT_KEY: u32 = 1 << 9;
     /// Names a key in the keyspace of the client, and one in that of the next argument. Redis has
     /// no name for this bit.
-    pub const TWO_KEYSPACES: u32 = 1 << 10;
+    pub(crate) const TWO_KEYSPACES: u32 = 1 << 10;
 }

@@ -80,7 +80,7 @@ impl<'a> Batch<'a> {
 }
 
 /// The actor that has written a batch. Reads only the header.
-pub fn actor_of_batch(batch: &[u8]) -> Result<Actor, Malformed> {
+pub(crate) fn actor_of_batch(batch: &[u8]) -> Result<Actor, Malformed> {
     take_header(&mut Reader::new(batch)).map(|(first, _)| first.actor)
 }
 

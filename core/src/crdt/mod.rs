@@ -81,7 +81,7 @@ use core::ops::Range;
 
 pub use compare::Taken;
 pub(crate) use compare::start_of_piece;
-pub use entry::actor_of_batch;
+pub(crate) use entry::actor_of_batch;
 pub(crate) use entry::batch_stores;
 pub use inspect::{BatchView, RecordContent, RecordView};
 pub(crate) use long_write::WriteApart;
@@ -233,7 +233,7 @@ impl Crdt {
 
     /// Writes as another actor from now on, behind the dots of that actor in `seen`. No batch may
     /// be open.
-    pub fn set_actor(&mut self, actor: Actor) {
+    pub(crate) fn set_actor(&mut self, actor: Actor) {
         self.batch.set_actor(actor, self.seen().last_of(actor));
     }
 
@@ -284,7 +284,7 @@ impl Crdt {
 
     /// Whether a string or tombstone of the key, or a tombstone of its keyspace, hides all earlier
     /// writes. Then this replica can answer for the key without the others.
-    pub fn has_floor(&self, key: Key<'_>) -> bool {
+    pub(crate) fn has_floor(&self, key: Key<'_>) -> bool {
         self.state.shelf.head(key).floor().or(self.state.shelf.floor(key.keyspace)).is_some()
     }
 
@@ -308,7 +308,7 @@ impl Crdt {
     }
 
     /// Runs a write or EXEC on the view, and adds its deltas to the open batch. The caller has
-    /// asked [`crate::command::check`] and [`crate::command::refusal_in_eventual`].
+    /// asked [`crate::command::check`] and `crate::command::refusal_in_eventual`.
     pub fn write(
         &mut self,
         spec: &'static Spec,
@@ -406,7 +406,7 @@ impl Crdt {
 
     /// Whether the last write is not all in the records yet. Its answer must wait for the batch
     /// with its end.
-    pub fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         !self.notes.is_empty() || self.long_write.is_some()
     }
 
@@ -470,7 +470,7 @@ impl Crdt {
     }
 
     /// Whether a sweep will have something to do, now or later.
-    pub fn has_sweepable(&self) -> bool {
+    pub(crate) fn has_sweepable(&self) -> bool {
         self.view().next_deadline().is_some() || self.state.shelf.has_leftovers()
     }
 
@@ -503,7 +503,7 @@ impl Crdt {
     }
 
     /// Empties `seen`, because records may be lost (R17). Takes time in proportion to the records.
-    pub fn forget_seen(&mut self) {
+    pub(crate) fn forget_seen(&mut self) {
         self.finish_change();
         let mut history = History::new(Seen::default());
         inspect::each_record(&self.state.shelf, |_, record| history.note_held(record.dot()));
@@ -524,7 +524,7 @@ impl Crdt {
     }
 
     /// Cancels the snapshot.
-    pub fn abort_snapshot(&mut self) {
+    pub(crate) fn abort_snapshot(&mut self) {
         self.state.shelf.stores_mut().into_iter().for_each(Store::abort_snapshot);
     }
 
@@ -555,7 +555,7 @@ impl Crdt {
     }
 
     /// Does all work at once.
-    pub fn finish_work(&mut self) {
+    pub(crate) fn finish_work(&mut self) {
         self.finish_change();
         while self.has_waste() {
             self.free(usize::MAX);

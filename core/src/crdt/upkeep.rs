@@ -42,7 +42,7 @@ impl Crdt {
     }
 
     /// Takes corrupt records as they are, because no other replica can replace them.
-    pub fn accept_records(&mut self) {
+    pub(crate) fn accept_records(&mut self) {
         self.state.shelf.stores_mut().into_iter().for_each(Store::accept_keys);
     }
 

@@ -28,7 +28,6 @@ const HANGS_AFTER: Span = Span::millis(3_000);
 
 /// Why a replica does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Shortfall {
     /// It is empty, damaged or corrupt, or it gets a full copy.
     Refilling,
@@ -42,7 +41,6 @@ pub enum Shortfall {
 
 /// What keeps an engine from being caught up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Verdict {
     /// Whether it knows which replicas it should have.
     pub knows_ring: bool,

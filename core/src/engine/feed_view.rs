@@ -10,7 +10,6 @@ use crate::replica::sparing::awaited_disk;
 
 /// A replica that is behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Feed {
     /// Its node.
     pub node: NodeId,
@@ -27,7 +26,6 @@ pub struct Feed {
 
 /// Where a follower gets what it lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FeedSource {
     /// The entries in the leader's memory.
     Memory,

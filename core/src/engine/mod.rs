@@ -237,12 +237,6 @@ impl Engine {
         self.shared.sessions.count()
     }
 
-    /// Whether a client has subscribed to any channel.
-    pub fn is_subscriber(&self, client: ClientId) -> bool {
-        let client = self.shared.sessions.client(client);
-        client.is_some_and(|client| client.connection.is_subscriber())
-    }
-
     /// The standing of a client.
     pub fn standing(&self, client: ClientId) -> Standing {
         let Shared { sessions, config, now, .. } = &self.shared;

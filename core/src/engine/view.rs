@@ -83,7 +83,7 @@ impl<'e> ReplicaView<'e> {
     }
 
     /// Whether it is damaged, and its leader seems to lack a majority without it.
-    pub fn awaits_majority(&self) -> bool {
+    pub(crate) fn awaits_majority(&self) -> bool {
         self.replica.base.raft().awaits_majority()
     }
 

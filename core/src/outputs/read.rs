@@ -9,7 +9,6 @@ use crate::outputs::FileId;
 /// covered, and ignores later ones. So a read need not wait for any write, and may use a cache. It
 /// should not hold up the syncs of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DiskRead {
     /// The name of this read.
     pub token: ReadToken,

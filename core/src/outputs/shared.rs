@@ -12,7 +12,6 @@ use crate::outputs::Buffers;
 /// A part of a buffer that other buffers may have too. There are none without
 /// [`EngineConfig::shares_from`](crate::config::EngineConfig::shares_from).
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SharedPart {
     /// The number of the buffer's own bytes before it.
     pub at: usize,

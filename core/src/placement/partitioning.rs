@@ -74,7 +74,7 @@ impl Partitioning {
     }
 
     /// Other partitions for the same keys.
-    pub fn resized(&self, first: PartitionId, partitions: u32) -> Option<Self> {
+    pub(crate) fn resized(&self, first: PartitionId, partitions: u32) -> Option<Self> {
         Some(Self::new(first, partitions, self.whole)?.colocating(self.colocation))
     }
 

@@ -11,7 +11,7 @@ const LIBRARY: u8 = 0xF5;
 const VERSION: u16 = 10;
 
 /// Appends the payload of these libraries to `out`.
-pub fn put_libraries<'a>(out: &mut Vec<u8>, codes: impl Iterator<Item = &'a [u8]>) {
+pub(crate) fn put_libraries<'a>(out: &mut Vec<u8>, codes: impl Iterator<Item = &'a [u8]>) {
     let start = out.len();
     for code in codes {
         out.push(LIBRARY);
@@ -23,7 +23,7 @@ pub fn put_libraries<'a>(out: &mut Vec<u8>, codes: impl Iterator<Item = &'a [u8]
 }
 
 /// The code of each library in a payload. Compressed ones may have `most` bytes together.
-pub fn libraries(payload: &[u8], most: usize) -> Result<Vec<Vec<u8>>, Malformed> {
+pub(crate) fn libraries(payload: &[u8], most: usize) -> Result<Vec<Vec<u8>>, Malformed> {
     let mut source = Source::new(Payload::open(payload)?.value);
     let mut codes = Vec::new();
     let left = &mut Allowance(most);

@@ -22,7 +22,7 @@ mod word;
 mod write;
 
 pub use form::{Form, Version};
-pub use libraries::{libraries, put_libraries};
+pub(crate) use libraries::{libraries, put_libraries};
 pub(crate) use module::id_in;
 pub use module::{MODULE, ModuleId, module_frame, put_module_payload};
 pub use payload::{Payload, checksum, put_payload};

@@ -4,7 +4,7 @@ use crate::bytes::Malformed;
 use crate::resp::parse::{Length, length};
 
 /// The greatest depth of nested answers. Our own have a depth of at most 8 (COMMAND DOCS).
-pub const MOST_DEPTH: usize = 32;
+pub(crate) const MOST_DEPTH: usize = 32;
 
 /// The most elements of an aggregate.
 const MOST_ELEMENTS: u64 = 1 << 31;

@@ -9,10 +9,12 @@ mod reply;
 mod tests;
 
 pub use args::{Args, ArgsBuffer};
-pub use decode::{Extent, Items, MOST_DEPTH, Value, decode};
+pub(crate) use decode::MOST_DEPTH;
+pub use decode::{Extent, Items, Value, decode};
 pub use parse::{
     MOST_ARGUMENTS, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, check_stranger, parse,
     parse_more,
 };
+pub(crate) use reply::put_decimal;
 pub(crate) use reply::{Bound, Bounded};
-pub use reply::{Proto, Reply, Size, put_decimal};
+pub use reply::{Proto, Reply, Size};

@@ -30,7 +30,7 @@ impl Proto {
 /// has to answer the client.
 ///
 /// A short command can ask for a huge answer. So a reply has a bound ([`Reply::within`]), which
-/// holds for all that is written through [`Reply::bounded`].
+/// holds for all that is written through `Reply::bounded`.
 #[derive(Debug)]
 pub struct Reply<'a> {
     out: Option<&'a mut Vec<u8>>,
@@ -134,7 +134,7 @@ impl<'a> Reply<'a> {
     }
 
     /// The bound in bytes.
-    pub fn most(&self) -> usize {
+    pub(crate) fn most(&self) -> usize {
         self.most
     }
 
@@ -147,7 +147,7 @@ impl<'a> Reply<'a> {
     /// Lets `write` give an answer. If that outgrows the bound, an error takes its place. So
     /// `write` must change nothing: the error says that the command has failed.
     #[inline(always)]
-    pub fn bounded<R: Default>(&mut self, write: impl FnOnce(&mut Self) -> R) -> R {
+    pub(crate) fn bounded<R: Default>(&mut self, write: impl FnOnce(&mut Self) -> R) -> R {
         let start = self.bytes_len();
         let stop = core::mem::replace(&mut self.stop, self.end);
         let result = write(self);
@@ -189,7 +189,7 @@ impl<'a> Reply<'a> {
     /// Announces `bytes` more bytes. Returns whether they are written: the answer is neither
     /// discarded, nor would it outgrow the bound.
     #[inline]
-    pub fn takes(&mut self, bytes: usize) -> bool {
+    pub(crate) fn takes(&mut self, bytes: usize) -> bool {
         let Some(out) = &self.out else { return false };
         if out.len().saturating_add(bytes) > self.stop {
             core::hint::cold_path();
@@ -200,7 +200,7 @@ impl<'a> Reply<'a> {
 
     /// Collects elements whose number is not known beforehand, for [`Reply::raw`]. They count
     /// towards the bound.
-    pub fn aside<R>(&mut self, write: impl FnOnce(&mut Reply<'_>) -> R) -> (Vec<u8>, R) {
+    pub(crate) fn aside<R>(&mut self, write: impl FnOnce(&mut Reply<'_>) -> R) -> (Vec<u8>, R) {
         let mut bytes = Vec::new();
         let stop = self.stop.saturating_sub(self.bytes_len());
         let mut aside = Reply { stop, ..Reply::new(&mut bytes, self.proto) };
@@ -218,7 +218,7 @@ impl<'a> Reply<'a> {
 
     /// Whether the answer is discarded, so that it need not be computed.
     #[inline]
-    pub fn is_nowhere(&self) -> bool {
+    pub(crate) fn is_nowhere(&self) -> bool {
         self.out.is_none()
     }
 
@@ -258,7 +258,7 @@ impl<'a> Reply<'a> {
     }
 
     /// An error from several parts, which may contain bytes of a client. CR and LF become spaces.
-    pub fn error_bytes(&mut self, parts: &[&[u8]]) {
+    pub(crate) fn error_bytes(&mut self, parts: &[&[u8]]) {
         let Some(out) = &mut self.out else { return };
         out.push(b'-');
         for part in parts {
@@ -305,7 +305,11 @@ impl<'a> Reply<'a> {
     }
 
     /// A bulk string of `length` bytes from several pieces.
-    pub fn bulk_pieces<'p>(&mut self, length: usize, pieces: impl Iterator<Item = &'p [u8]>) {
+    pub(crate) fn bulk_pieces<'p>(
+        &mut self,
+        length: usize,
+        pieces: impl Iterator<Item = &'p [u8]>,
+    ) {
         self.takes(length);
         self.unsigned(b'$', length as u64);
         let Some(out) = &mut self.out else { return };
@@ -317,7 +321,7 @@ impl<'a> Reply<'a> {
     }
 
     /// A bulk string that `write` produces.
-    pub fn bulk_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+    pub(crate) fn bulk_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         let mut bytes = Vec::new();
         if self.out.is_some() {
             write(&mut bytes);
@@ -335,7 +339,7 @@ impl<'a> Reply<'a> {
     }
 
     /// Null in place of an array.
-    pub fn null_array(&mut self) {
+    pub(crate) fn null_array(&mut self) {
         match self.proto {
             Proto::Resp2 => self.raw(b"*-1\r\n"),
             Proto::Resp3 => self.null(),
@@ -380,7 +384,8 @@ impl<'a> Reply<'a> {
     }
 
     /// A formatted integer of any size. A bulk string in RESP2.
-    pub fn big_number(&mut self, text: &str) {
+    #[cfg(test)]
+    pub(crate) fn big_number(&mut self, text: &str) {
         match self.proto {
             Proto::Resp2 => self.bulk(text.as_bytes()),
             Proto::Resp3 => self.line(b'(', text.as_bytes()),
@@ -388,7 +393,7 @@ impl<'a> Reply<'a> {
     }
 
     /// A boolean. 1 or 0 in RESP2.
-    pub fn boolean(&mut self, value: bool) {
+    pub(crate) fn boolean(&mut self, value: bool) {
         match (self.proto, value) {
             (Proto::Resp2, _) => self.integer(i64::from(value)),
             (Proto::Resp3, true) => self.raw(b"#t\r\n"),
@@ -474,7 +479,7 @@ impl fmt::Display for Size {
 }
 
 /// Appends `value` in decimal digits.
-pub fn put_decimal(out: &mut Vec<u8>, value: u64) {
+pub(crate) fn put_decimal(out: &mut Vec<u8>, value: u64) {
     let mut digits = [0; 20];
     let mut at = digits.len();
     let mut rest = value;

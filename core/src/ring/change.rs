@@ -121,7 +121,7 @@ impl Setting {
 /// Changes that operators ask for. `Err` says why the ring stays as it is.
 impl Ring {
     /// Moves all replicas away from a node, or with [`State::In`] gives it its share again.
-    pub fn set_state(&mut self, node: NodeId, state: State) -> Result<(), String> {
+    pub(crate) fn set_state(&mut self, node: NodeId, state: State) -> Result<(), String> {
         let place = self.place_of(node).map_err(|_| format!("there is no node {}", node.0))?;
         let before = self.members[place].1;
         let possible = match state {
@@ -211,7 +211,7 @@ impl Ring {
 /// Changes that nodes ask for.
 impl Ring {
     /// Whether a change would have an effect.
-    pub fn is_changed_by(&self, change: &Change) -> bool {
+    pub(crate) fn is_changed_by(&self, change: &Change) -> bool {
         match change {
             Change::Join(member) => self.member(member.node).is_none_or(|(known, state)| {
                 // A node keeps its role while the factor needs it.

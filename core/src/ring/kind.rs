@@ -94,7 +94,7 @@ impl Ring {
 
     /// Whether `ring set` would begin to close a keyspace, given the level for that. `Err` says why
     /// it may not.
-    pub fn would_close(&self, keyspace: Keyspace) -> Result<bool, String> {
+    pub(crate) fn would_close(&self, keyspace: Keyspace) -> Result<bool, String> {
         let count = self.partitioning.partitions();
         let has_ids = self.eventual.partitioning.or(self.next_partitioning(count)).is_some();
         match self.closing() {

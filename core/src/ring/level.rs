@@ -48,7 +48,7 @@ impl Level {
     /// gives up if it cannot finish.
     pub const PATCHES: Self = Self::of("patches in reshardings");
     /// The level of bitmaps, cardinalities, places, `RESTORE` and the writes of Redis 8.
-    pub const FURTHER_COMMANDS: Self = Self::of("further commands of Redis");
+    pub(crate) const FURTHER_COMMANDS: Self = Self::of("further commands of Redis");
     /// The level that the ring needs for streams.
     pub const STREAMS: Self = Self::of("streams");
     /// The level that the ring needs for scripts and functions.

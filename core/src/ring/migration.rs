@@ -16,7 +16,6 @@ pub(crate) const MIGRATION: &str = "migration";
 
 /// Who may write while a follower copies keys into the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Migration {
     /// No migration is in progress.
     None,

@@ -226,7 +226,7 @@ impl Ring {
 
     /// This ring, as partition 0 stores it first. Unless it has an id, it gets one.
     #[must_use]
-    pub fn with_id(&self, random: u64) -> Self {
+    pub(crate) fn with_id(&self, random: u64) -> Self {
         Self { id: if self.id == 0 { random.max(1) } else { self.id }, ..self.clone() }
     }
 
@@ -347,7 +347,7 @@ impl Ring {
     }
 
     /// Whether no other node can have a copy of a partition.
-    pub fn holds_alone(&self, node: NodeId, partition: PartitionId) -> bool {
+    pub(crate) fn holds_alone(&self, node: NodeId, partition: PartitionId) -> bool {
         self.is_sure_of(partition) && self.row(partition).nodes().eq([node])
     }
 

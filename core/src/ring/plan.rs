@@ -55,7 +55,7 @@ impl Ring {
     }
 
     /// Like [`Ring::plan`], but no move or resharding begins without the room for it.
-    pub fn plan_within(&self, space: &Space, silent: &Silent) -> Option<Change> {
+    pub(crate) fn plan_within(&self, space: &Space, silent: &Silent) -> Option<Change> {
         self.plan_around(&[], space, silent)
     }
 

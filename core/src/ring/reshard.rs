@@ -117,7 +117,7 @@ impl Ring {
     }
 
     /// Whether a node had paused before the last seal.
-    pub fn had_paused(&self, node: NodeId) -> bool {
+    pub(crate) fn had_paused(&self, node: NodeId) -> bool {
         self.paused.contains(&node)
     }
 
@@ -136,7 +136,7 @@ impl Ring {
 
     /// The number of partitions that the settings ask for. A resharding copies all keys, and a join
     /// only its share. So `auto` keeps the partitions for as long as each node can lead one.
-    pub fn wanted_partitions(&self) -> u32 {
+    pub(crate) fn wanted_partitions(&self) -> u32 {
         self.settings.partitions.unwrap_or_else(|| {
             let present = self.partitioning.partitions();
             let stores = self.stores().count() as u32;

@@ -11,7 +11,6 @@ const TEXT_BYTES: usize = 256;
 
 /// The last error reply of one command with one code.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecentError {
     /// The name of the command. `None` if it was unknown, or refused before it ran.
     pub command: Option<&'static str>,

@@ -54,7 +54,6 @@ pub(crate) struct Tally {
 
 /// The counters of transactions across partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AcrossCounts {
     /// Transactions that the coordinator here has decided.
     pub transactions: u64,

@@ -13,7 +13,6 @@ pub(super) const RING_VOTERS: u32 = 3;
 
 /// When a founder with an empty directory takes part in a founding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Founding {
     /// Unless a peer shows a cluster. A silent peer holds nothing up.
     Auto,
@@ -84,7 +83,6 @@ impl SharedSettings {
 
 /// What the settings of a node say about its start.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct StartConfig {
     /// Its number, or the default one.
     pub node: NodeId,

@@ -10,7 +10,6 @@ use crate::time::Span;
 
 /// The first message of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Greeting {
     /// The sender.
     pub node: NodeId,
@@ -83,7 +82,6 @@ impl Greeting {
 
 /// The facts of a ring on which a start depends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RingFacts {
     /// See [`crate::ring::Ring::id`].
     pub id: u64,
@@ -105,7 +103,6 @@ impl RingFacts {
 
 /// What a data directory shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Directory {
     /// Nothing: its node has yet to decide.
     Empty,
@@ -119,7 +116,6 @@ pub enum Directory {
 
 /// The reply to an inquiry, beyond the greeting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Statement {
     /// The directory of the sender.
     pub directory: Directory,

@@ -24,7 +24,6 @@ const FOUNDS_WITHIN: Span = Span::millis(60_000);
 
 /// The outcome of a round of questions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Progress {
     /// Ask again after a pause.
     Waits(Wait),

@@ -11,7 +11,6 @@ use super::greeting::Greeting;
 
 /// A request for handshakes. The driver returns one [`Answer`] for it, within a time limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Question {
     /// The receiver.
     pub to: Target,
@@ -21,7 +20,6 @@ pub struct Question {
 
 /// The receiver of a question.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Target {
     /// All addresses of a peer, which the settings give by name or address.
     Peer(String),
@@ -40,7 +38,6 @@ impl fmt::Display for Target {
 
 /// The kind of a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Form {
     /// Has no effect on the receiver, and asks for its [`Statement`](super::Statement) too.
     Inquiry,
@@ -66,7 +63,6 @@ pub struct Reply {
 
 /// The outcome of a handshake.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Outcome {
     /// No node has replied.
     Silent,

@@ -9,7 +9,6 @@ use crate::ids::NodeId;
 
 /// A setting on which two nodes differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Difference {
     /// Its name.
     pub name: &'static str,
@@ -22,7 +21,6 @@ pub struct Difference {
 /// Why a founding or a join has not happened yet. The text of each begins with "waits", and
 /// names the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Wait {
     /// This node is no founder, and no peer shows a cluster.
     NoCluster,
@@ -101,7 +99,6 @@ impl fmt::Display for Wait {
 
 /// Why a node ends, or an order fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Refusal {
     /// The node at this address has another secret.
     WrongSecret(SocketAddr),
@@ -196,7 +193,6 @@ impl fmt::Display for Refusal {
 
 /// What a running node has noticed about another one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Notice {
     /// The node at this address belongs to another cluster.
     Stranger(SocketAddr),

@@ -22,7 +22,6 @@ const MOST_CALLERS: usize = 16;
 
 /// What the operator has said, as opposed to defaults.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Given {
     /// Whether the node takes the next free number of the cluster that it finds.
     pub asks_for_number: bool,
@@ -36,7 +35,6 @@ pub struct Given {
 
 /// The outcome of a round of questions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Decision {
     /// Take part in a founding.
     Found {

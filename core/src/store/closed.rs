@@ -11,12 +11,12 @@ use crate::store::{INDEXED_KEYSPACE, INDEXES, Store, Version};
 
 /// The key with `epoch u64 | keyspaces u16`. Writes look into the other hidden keyspaces once those
 /// have a key, but never into this one.
-pub const CLOSED: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"closed" };
+pub(crate) const CLOSED: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"closed" };
 
 impl Store {
     /// Whether any keyspace may be closed. This takes one comparison.
     #[inline]
-    pub fn may_have_closed(&self) -> bool {
+    pub(crate) fn may_have_closed(&self) -> bool {
         self.table(CLOSED.keyspace).is_some()
     }
 

@@ -17,7 +17,8 @@ use crate::store::{Store, Text, Type, Version};
 /// The name of the setting.
 pub const EVENTS: &str = "notify-keyspace-events";
 /// The setting, as each partition stores it.
-pub const EVENTS_SETTING: Key<'_> = Key { keyspace: Keyspace::SETTINGS, name: EVENTS.as_bytes() };
+pub(crate) const EVENTS_SETTING: Key<'_> =
+    Key { keyspace: Keyspace::SETTINGS, name: EVENTS.as_bytes() };
 
 /// The letters of the setting, in the order in which CONFIG GET shows them.
 const LETTERS: &str = "g$lshzxetdnKEm";
@@ -71,11 +72,11 @@ impl From<Type> for EventClass {
 
 /// The events that the setting asks for: a bit for each letter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct EventClasses(u16);
+pub(crate) struct EventClasses(u16);
 
 impl EventClasses {
     /// Reads the value of the setting; `None` if it has an unknown letter.
-    pub fn parse(text: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let add = |all: u16, letter: &u8| match letter {
             b'A' => Some(all | ALL),
             _ => LETTERS.bytes().position(|known| known == *letter).map(|at| all | 1 << at),
@@ -84,7 +85,7 @@ impl EventClasses {
     }
 
     /// The value as CONFIG GET shows it.
-    pub fn text(self) -> String {
+    pub(crate) fn text(self) -> String {
         let all = self.0 & ALL == ALL;
         let letters = LETTERS.char_indices().filter(|(at, _)| self.0 & 1 << at != 0);
         let single = letters.filter(|(at, _)| !all || 1 << at & ALL == 0).map(|(_, letter)| letter);
@@ -92,31 +93,31 @@ impl EventClasses {
     }
 
     /// Whether events go to the channel of their key.
-    pub fn by_key(self) -> bool {
+    pub(crate) fn by_key(self) -> bool {
         self.0 & BY_KEY != 0
     }
 
     /// Whether events go to the channel of their name.
-    pub fn by_name(self) -> bool {
+    pub(crate) fn by_name(self) -> bool {
         self.0 & BY_NAME != 0
     }
 }
 
 /// An event of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyEvent {
+pub(crate) struct KeyEvent {
     /// The keyspace of the key.
-    pub keyspace: Keyspace,
+    pub(crate) keyspace: Keyspace,
     /// The name of the key.
-    pub name: Vec<u8>,
+    pub(crate) name: Vec<u8>,
     /// The name of the event, as in Redis.
-    pub event: &'static str,
+    pub(crate) event: &'static str,
     /// The write that has caused it.
-    pub version: Version,
+    pub(crate) version: Version,
     /// Its place among the events of that write.
-    pub place: u32,
+    pub(crate) place: u32,
     /// The setting at that time.
-    pub classes: EventClasses,
+    pub(crate) classes: EventClasses,
 }
 
 /// The events that were not taken yet.
@@ -144,12 +145,12 @@ impl Events {
 impl Store {
     /// Whether writes may leave events.
     #[inline]
-    pub fn has_event_setting(&self) -> bool {
+    pub(crate) fn has_event_setting(&self) -> bool {
         self.len(Keyspace::SETTINGS) > 0
     }
 
     /// The events that writes leave.
-    pub fn event_classes(&self) -> EventClasses {
+    pub(crate) fn event_classes(&self) -> EventClasses {
         let text = self.get(EVENTS_SETTING).and_then(|value| value.text().ok());
         let text = text.map_or_else(Vec::new, Text::to_vec);
         // Only a later version writes letters that are unknown here.
@@ -185,12 +186,12 @@ impl Store {
 
     /// Whether there are events to take.
     #[inline]
-    pub fn has_events(&self) -> bool {
+    pub(crate) fn has_events(&self) -> bool {
         !self.events.noted.is_empty()
     }
 
     /// Takes the events, oldest first.
-    pub fn take_events(&mut self) -> Vec<KeyEvent> {
+    pub(crate) fn take_events(&mut self) -> Vec<KeyEvent> {
         core::mem::take(&mut self.events.noted)
     }
 }

@@ -93,7 +93,7 @@ const OPEN: &str = "the journal is open";
 impl Store {
     /// Whether a write has begun and not ended. The keys may show a part of it.
     #[inline]
-    pub fn has_open_journal(&self) -> bool {
+    pub(crate) fn has_open_journal(&self) -> bool {
         self.journal.is_some()
     }
 

@@ -56,13 +56,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 pub use changes::{Change, ChangeKind, Changes};
-pub use closed::CLOSED;
+pub(crate) use closed::CLOSED;
 pub(crate) use collection::Item;
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 use content::Body;
 pub use content::{Content, WrongType};
 pub(crate) use defrag::Pass;
-pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
+pub use events::{EVENTS, EventClass};
+pub(crate) use events::{EVENTS_SETTING, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
 pub(crate) use index::{
     Catalog, Document, INDEXED_KEYSPACE, INDEXES, SearchIndex, Sorted, StoredDefinition, Upkeep,
@@ -82,13 +83,15 @@ pub(crate) use sample::Sampling;
 pub(crate) use scan::Grain;
 pub(crate) use shadow::ChunkEnd;
 pub(crate) use stream::RecordReader;
+pub(crate) use stream::StreamEdit;
 pub use stream::{
-    Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,
+    Consumer, ConsumerGroup, Pending, Stream, StreamEntry, StreamHead, StreamId, Word,
 };
 pub(crate) use swap::Swap;
 pub use table::Edited;
 pub use text::{Blocks, Text};
-pub use transfer::{Exported, ITEM_COST, KeySet};
+pub(crate) use transfer::ITEM_COST;
+pub use transfer::{Exported, KeySet};
 pub use types::Type;
 pub(crate) use unlisted::{AUDIENCE, BUILT, SCRIPT_TIME};
 
@@ -146,7 +149,7 @@ impl<'a> Value<'a> {
     }
 
     /// The text of a value that has this type of a module.
-    pub fn module_text(self, value_type: Type) -> Result<&'a [u8], WrongType> {
+    pub(crate) fn module_text(self, value_type: Type) -> Result<&'a [u8], WrongType> {
         assert!(value_type.is_of_module(), "only the type of a module has a text");
         match self.content {
             Content::Items(items) if items.value_type() == value_type => {
@@ -204,7 +207,7 @@ impl Store {
 
     /// An empty store with packed collections of at most `packed` bytes, and pages of `page` bytes.
     /// All replicas must have the same `packed`. No result depends on `page`.
-    pub fn with_layout(secret: u64, packed: usize, page: usize) -> Self {
+    pub(crate) fn with_layout(secret: u64, packed: usize, page: usize) -> Self {
         Self::sized(SEGMENT_ENTRIES.usual(), Layout { seed: secret, packed, page })
     }
 
@@ -391,7 +394,7 @@ impl Store {
     }
 
     /// Copies the value of a key that exists to another key. Large values are shared, not copied.
-    pub fn duplicate(
+    pub(crate) fn duplicate(
         &mut self,
         from: Key<'_>,
         to: Key<'_>,
@@ -464,7 +467,7 @@ impl Store {
     }
 
     /// Changes only the expiry of a key. Returns whether the key exists.
-    pub fn set_expiry(
+    pub(crate) fn set_expiry(
         &mut self,
         key: Key<'_>,
         expires_at: Option<WallTime>,
@@ -521,12 +524,12 @@ impl Store {
 
     /// Expired keys of a keyspace that are not removed yet. Takes time in proportion to their
     /// number.
-    pub fn len_ended(&self, keyspace: Keyspace, now: WallTime) -> u64 {
+    pub(crate) fn len_ended(&self, keyspace: Keyspace, now: WallTime) -> u64 {
         self.table(keyspace).map_or(0, |table| table.len_ended(Deadline::new(Some(now))))
     }
 
     /// Whether a key or field may have a deadline.
-    pub fn may_expire(&self) -> bool {
+    pub(crate) fn may_expire(&self) -> bool {
         self.changed | self.expiring != 0
     }
 

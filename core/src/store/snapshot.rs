@@ -64,7 +64,7 @@ impl Store {
     }
 
     /// Whether a snapshot is in progress.
-    pub fn snapshot_in_progress(&self) -> bool {
+    pub(crate) fn snapshot_in_progress(&self) -> bool {
         self.snapshots_of(Owner::Replica).next().is_some()
     }
 
@@ -100,7 +100,7 @@ impl Store {
     }
 
     /// Cancels the snapshot.
-    pub fn abort_snapshot(&mut self) {
+    pub(crate) fn abort_snapshot(&mut self) {
         self.end_snapshots(Owner::Replica);
     }
 
@@ -162,7 +162,7 @@ impl Store {
     }
 
     /// Skips a chunk that cannot be read. Loses all entries of which it holds a part.
-    pub fn lose_chunk(&mut self) {
+    pub(crate) fn lose_chunk(&mut self) {
         self.loading = Loading { partial: None, lost: true };
     }
 

@@ -18,7 +18,7 @@ use crate::store::{CLOSED, Content, Store, Text, Type, Version};
 use crate::time::WallTime;
 
 /// The work for one item or key, in bytes that take as long to copy.
-pub const ITEM_COST: usize = 128;
+pub(crate) const ITEM_COST: usize = 128;
 
 const SEAL: Key<'_> = Key { keyspace: Keyspace::SEAL, name: b"" };
 
@@ -28,7 +28,7 @@ pub type KeySet = BTreeSet<(Keyspace, Vec<u8>)>;
 /// The result of [`Store::export`].
 #[derive(Clone, Copy, Debug)]
 pub struct Exported {
-    /// The bytes of the record, and [`ITEM_COST`] for the key and each item.
+    /// The bytes of the record, and `ITEM_COST` for the key and each item.
     pub cost: usize,
     /// Where the next record of this value begins, if it needs one.
     pub rest: Option<usize>,
@@ -211,7 +211,7 @@ impl Store {
     }
 
     /// Begins or ends to note which keys change.
-    pub fn track_keys(&mut self, on: bool) {
+    pub(crate) fn track_keys(&mut self, on: bool) {
         let old = core::mem::replace(&mut self.changes.dirty, on.then(KeySet::new));
         if let Some(keys) = old.filter(|keys| !keys.is_empty()) {
             self.table_mut(Keyspace(0)).waste.add_keys(keys);
@@ -230,7 +230,7 @@ impl Store {
     }
 
     /// The keys that have changed since. `None` if all may have: after FLUSHDB, or a snapshot.
-    pub fn dirty_keys(&mut self) -> Option<&mut KeySet> {
+    pub(crate) fn dirty_keys(&mut self) -> Option<&mut KeySet> {
         self.changes.dirty.as_mut().filter(|_| self.changes.cleared.is_empty())
     }
 
@@ -240,7 +240,7 @@ impl Store {
         self.len(Keyspace::SEAL) > 0 && self.seal().1
     }
 
-    /// The arguments of the last [`Store::set_seal`].
+    /// The arguments of the last `Store::set_seal`.
     #[cold]
     pub fn seal(&self) -> (Epoch, bool) {
         let read = || {
@@ -251,7 +251,7 @@ impl Store {
     }
 
     /// Seals the store or ends the seal, unless the ring of a later epoch has decided that.
-    pub fn set_seal(&mut self, epoch: Epoch, sealed: bool, version: Version) {
+    pub(crate) fn set_seal(&mut self, epoch: Epoch, sealed: bool, version: Version) {
         if epoch > self.seal().0 {
             self.set(SEAL, &[&epoch.0.to_le_bytes()[..], &[sealed.into()]].concat(), None, version);
         }

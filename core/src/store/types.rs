@@ -54,7 +54,7 @@ impl Type {
     }
 
     /// Whether Redis needs a module for it. Such a value is one text.
-    pub fn is_of_module(self) -> bool {
+    pub(crate) fn is_of_module(self) -> bool {
         self == Self::Json
     }
 

@@ -39,7 +39,7 @@ impl Default for Verified {
 
 impl Store {
     /// Restarts the round, so that it finds all corruption up to now.
-    pub fn restart_verifying(&mut self) {
+    pub(crate) fn restart_verifying(&mut self) {
         (self.verifying, self.changed) = (0, self.all_tables());
         self.tables.iter_mut().for_each(Table::restart_verifying);
     }
@@ -60,7 +60,7 @@ impl Store {
     }
 
     /// Sets the digest that a loaded snapshot should have. Returns whether the keys match it.
-    pub fn expect_digest(&mut self, digest: u128) -> bool {
+    pub(crate) fn expect_digest(&mut self, digest: u128) -> bool {
         let excess = digest.wrapping_sub(self.digest());
         let first = self.table_mut(Keyspace(0));
         first.digest = first.digest.wrapping_add(excess);
@@ -69,7 +69,7 @@ impl Store {
     }
 
     /// Accepts the keys as they are, with the differences that the last round found.
-    pub fn accept_keys(&mut self) {
+    pub(crate) fn accept_keys(&mut self) {
         self.changed = self.all_tables();
         for table in &mut self.tables {
             let excess = core::mem::take(&mut table.verified.excess);

@@ -245,7 +245,7 @@ impl fmt::Debug for Entries {
 pub struct RecoveredPartition {
     /// The last term and vote.
     pub hard_state: (Term, Option<NodeId>),
-    /// As in [`Wal::raise_vote_floor`].
+    /// As in `Wal::raise_vote_floor`.
     pub vote_floor: Term,
     /// The last entry that the log has noted as committed. It may have been lost or replaced since.
     pub(crate) commit: EntryId,

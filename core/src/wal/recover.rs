@@ -134,7 +134,7 @@ impl WalRecovery {
 
     /// Also recovers what follows unreadable parts: see [`super::RecoveredPartition::beyond`].
     #[must_use]
-    pub fn salvaging(self) -> Self {
+    pub(crate) fn salvaging(self) -> Self {
         Self { salvage: true, ..self }
     }
 

@@ -25,7 +25,6 @@ const COPIES: [PartitionId; 2] = [PartitionId::RING_COPY, PartitionId::USERS_COP
 
 /// Why the log of an engine cannot be regrouped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RegroupError {
     /// Recovery refuses it.
     Unusable(WalError),

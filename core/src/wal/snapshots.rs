@@ -103,12 +103,12 @@ impl Wal {
     }
 
     /// Whether the snapshot in progress is already on disk. Then it can be ended at once.
-    pub fn knows_snapshot(&self, partition: PartitionId) -> bool {
+    pub(crate) fn knows_snapshot(&self, partition: PartitionId) -> bool {
         matches!(self.open.get(&partition), Some(OpenSnapshot::OnDisk(_)))
     }
 
     /// Whether the snapshot in progress may get more chunks. If not, wait for [`Durable::Chunks`].
-    pub fn snapshot_has_room(&self, partition: PartitionId) -> bool {
+    pub(crate) fn snapshot_has_room(&self, partition: PartitionId) -> bool {
         let Some(OpenSnapshot::Writing(writer)) = self.open.get(&partition) else { return true };
         writer.unsynced() < self.most_unsynced()
     }
@@ -145,13 +145,13 @@ impl Wal {
 
     /// From the next snapshot on, the replica votes only for candidates that have an entry of this
     /// term or a later one. Recovery returns the term.
-    pub fn raise_vote_floor(&mut self, partition: PartitionId, term: Term) {
+    pub(crate) fn raise_vote_floor(&mut self, partition: PartitionId, term: Term) {
         let floor = &mut self.partition(partition).vote_floor;
         *floor = term.max(*floor);
     }
 
     /// Aborts the snapshot in progress.
-    pub fn abort_snapshot(&mut self, partition: PartitionId, disk: &mut DiskBatch) {
+    pub(crate) fn abort_snapshot(&mut self, partition: PartitionId, disk: &mut DiskBatch) {
         let disk = if self.begun { disk } else { &mut self.deferred };
         match self.open.remove(&partition).expect("a snapshot is in progress") {
             OpenSnapshot::Writing(writer) => {

@@ -177,7 +177,7 @@ impl Wal {
     }
 
     /// When [`Wal::flush`] is due even if nothing else happens.
-    pub fn flush_due(&self) -> Option<Instant> {
+    pub(crate) fn flush_due(&self) -> Option<Instant> {
         if !self.buffer.is_empty() && self.syncs.may_write() {
             // A turn writes only a part of a long buffer.
             return Some(Instant(0));

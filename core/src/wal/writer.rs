@@ -150,7 +150,7 @@ impl Wal {
     /// Begins a life above `above`. Other nodes know later lives of this node than its disk, so the
     /// disk was restored to an older state. [`Durable::Begun`] is reported again. `damaged`: from
     /// then on, partitions without records are damaged.
-    pub fn raise_life(&mut self, above: Life, salt: u32, damaged: bool) {
+    pub(crate) fn raise_life(&mut self, above: Life, salt: u32, damaged: bool) {
         let number = above.number().max(self.number) + 1;
         self.life = Life::new(number, salt);
         self.life_due = true;
@@ -160,7 +160,7 @@ impl Wal {
     }
 
     /// Marks a partition as damaged from the next life on.
-    pub fn mark_damaged(&mut self, partition: PartitionId) {
+    pub(crate) fn mark_damaged(&mut self, partition: PartitionId) {
         self.partition(partition).damaged = true;
     }
 
@@ -220,7 +220,7 @@ impl Wal {
     }
 
     /// Lets the entry that was just written wait for a sync, with every setting of [`Fsync`].
-    pub fn sync_last_entry(&mut self) {
+    pub(crate) fn sync_last_entry(&mut self) {
         let pending = self.pending.back_mut().expect("an entry was just written");
         pending.synced = true;
     }
@@ -246,7 +246,7 @@ impl Wal {
 
     /// The partition that should make a snapshot: the log is longer than `most` bytes, and it needs
     /// the oldest segment. `None` while such a snapshot is in progress.
-    pub fn wants_snapshot(&mut self, most: u64) -> Option<PartitionId> {
+    pub(crate) fn wants_snapshot(&mut self, most: u64) -> Option<PartitionId> {
         let oldest = self.segments.front().map_or(0, |segment| segment.0);
         if self.bytes() <= most || oldest == self.number {
             return None;
@@ -277,7 +277,7 @@ impl Wal {
     }
 
     /// The approximate bytes of all snapshots.
-    pub fn snapshot_bytes(&self) -> u64 {
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
         self.snapshot_bytes
     }
 

@@ -30,13 +30,13 @@ pub(super) fn greeting_of(hello: &Hello) -> start::Greeting {
 }
 
 pub(super) fn facts_of(ring: &RingSummary) -> RingFacts {
-    let mut facts = RingFacts::default();
-    facts.id = ring.id;
-    facts.epoch = ring.epoch;
-    facts.last_node = ring.last_node;
-    facts.factor = ring.factor;
-    facts.has_first = ring.has_first;
-    facts
+    RingFacts {
+        id: ring.id,
+        epoch: ring.epoch,
+        last_node: ring.last_node,
+        factor: ring.factor,
+        has_first: ring.has_first,
+    }
 }
 
 /// The time of a machine that was made at `begun`.

@@ -109,7 +109,7 @@ impl Asker<'_> {
     pub(super) async fn ask(self, question: Question, ours: &Hello) -> Asked {
         let addresses = match &question.to {
             Target::Node(address) => vec![*address],
-            peer => lookup::resolve_all(&peer.to_string(), self.limit).await,
+            peer @ Target::Peer(_) => lookup::resolve_all(&peer.to_string(), self.limit).await,
         };
         self.ask_at(addresses, question, ours).await
     }

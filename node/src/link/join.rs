@@ -136,7 +136,6 @@ impl Newcomer {
                     self.reason.send_replace(Reason { text: reason, awaits_peers });
                 }
                 Decision::Refuse(refusal) => return Err(self.error_of(&refusal)),
-                _ => unreachable!("the core has the version of the node"),
             }
             sleep(ASK_EVERY).await;
         }

@@ -81,7 +81,7 @@ pub async fn found(flags: &Flags, addresses: Vec<String>) -> Result<String, Node
                 }
                 return Err(NodeError::system("cannot found")(io::Error::other(problem)));
             }
-            _ => sleep(ASK_EVERY).await,
+            Progress::Waits(_) => sleep(ASK_EVERY).await,
         }
     }
 }

@@ -54,14 +54,15 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) fn new(settings: &Settings, found: Found) -> Self {
-        let mut claim = Claim::default();
-        claim.instance = found.instance;
-        claim.secret = settings.membership.hash_secret;
-        claim.origin = settings.membership.origin;
-        claim.was_used = found.used;
-        claim.had_others = settings.membership.joined;
-        claim.pause = Span::millis(settings.own.reconnect_ms);
-        claim.probe_period = Span::millis(settings.own.probe_ms);
+        let claim = Claim {
+            instance: found.instance,
+            secret: settings.membership.hash_secret,
+            origin: settings.membership.origin,
+            was_used: found.used,
+            had_others: settings.membership.joined,
+            pause: Span::millis(settings.own.reconnect_ms),
+            probe_period: Span::millis(settings.own.probe_ms),
+        };
         Self {
             machine: Mutex::new(Vetting::new(config_of(settings), claim)),
             directory: settings.own.data_dir.clone(),
@@ -219,10 +220,12 @@ impl Links {
     }
 
     fn facts(&self) -> Facts {
-        let mut facts = Facts::default();
-        facts.now = time_since(self.started);
-        facts.ring = facts_of(&RingSummary::of(&self.status.ring()));
-        facts.addresses = self.addresses.borrow().clone();
+        let mut facts = Facts {
+            now: time_since(self.started),
+            ring: facts_of(&RingSummary::of(&self.status.ring())),
+            addresses: self.addresses.borrow().clone(),
+            ..Facts::default()
+        };
         if facts.ring.epoch == 0 {
             let engines = self.status.engines();
             facts.has_keys = status::replicas(&engines).any(|(_, it)| it.keys > 0 || it.lag() > 0);
@@ -263,7 +266,6 @@ impl Links {
             }
             // One is enough: if the channel is full, it holds one already.
             Action::End(refusal) => _ = self.fatal.try_send(self.error_of(refusal)),
-            _ => unreachable!("the core has the version of the node"),
         }
     }
 
@@ -291,7 +293,6 @@ impl Links {
                 "another process uses the number of this node and has to end"
             ),
             Notice::Apart(node, is_apart) => self.status.apart.note(node, is_apart),
-            _ => unreachable!("the core has the version of the node"),
         }
     }
 

@@ -111,7 +111,7 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
 fn refusal(error: &RegroupError, engine: EngineId, before: u8) -> io::Error {
     io::Error::other(match error {
         RegroupError::Unusable(error) => explain(error),
-        _ => format!(
+        RegroupError::Damaged => format!(
             "the files in {} are damaged or missing. Start the cluster with --engines {before} \
              until this node is repaired, or has accepted the loss",
             engine_folder(engine)

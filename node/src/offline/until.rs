@@ -133,7 +133,9 @@ impl Sources {
                 "the flush at {} is out of reach: {these} lack the keys that partition {id} had",
                 show(at)
             ),
-            _ => format!("{these} have no such flush: there was none, or it is out of reach"),
+            NoUndo::NotFound => {
+                format!("{these} have no such flush: there was none, or it is out of reach")
+            }
         })?;
         if !undo.ring.eventual_keyspaces().among(undo.keyspaces).is_empty() {
             tell(NO_EVENTUAL);

@@ -13,7 +13,7 @@ impl Checkers {
     }
 
     /// A client with the acknowledgement level `all` has got an answer.
-    pub fn all_have_writes(&mut self, client: u32) {
+    pub(crate) fn all_have_writes(&mut self, client: u32) {
         let claim = Claim { client, since: self.found.at, count: 0 };
         self.waits.confirm(claim, &self.replies, &self.cluster, &mut self.found);
         self.waits.follow_voters(&self.cluster);
@@ -59,7 +59,7 @@ impl Checkers {
     /// An answer leaves a node in the outputs of a turn. Call this after [`Checkers::after_turn`]
     /// of that turn, before the client gets the answer. Without this call, [`Checkers::completed`]
     /// makes the same check, later and therefore less strictly.
-    pub fn answered(&mut self, at: Moment, id: OperationId, reply: &Reply) {
+    pub(crate) fn answered(&mut self, at: Moment, id: OperationId, reply: &Reply) {
         self.found.at = at;
         self.answered[id.0 as usize] = true;
         let operation = self.history.operation(id);
@@ -74,7 +74,7 @@ impl Checkers {
 
     /// The answer to a WAIT leaves a node. `since`: when the client sent it. Returns whether the
     /// client had written anything.
-    pub fn waited(&mut self, at: Moment, client: u32, since: Moment, count: i64) -> bool {
+    pub(crate) fn waited(&mut self, at: Moment, client: u32, since: Moment, count: i64) -> bool {
         self.found.at = at;
         if count > 0 {
             let claim = Claim { client, since, count };

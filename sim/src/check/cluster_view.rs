@@ -63,7 +63,7 @@ impl Violations {
     }
 
     /// Acknowledged writes are lost, and an operator has accepted that.
-    pub fn excuse_lost_writes(&mut self) {
+    pub(crate) fn excuse_lost_writes(&mut self) {
         self.may_lose_writes = true;
         self.has_accepted_loss = true;
     }
@@ -192,7 +192,7 @@ impl Replica {
     }
 
     /// The last entry on its disk, by its own account.
-    pub fn durable(&self) -> Index {
+    pub(crate) fn durable(&self) -> Index {
         self.state.durable.max(self.kept)
     }
 
@@ -202,19 +202,19 @@ impl Replica {
     }
 
     /// The last entry that must survive a power cut.
-    pub fn promised(&self) -> Index {
+    pub(crate) fn promised(&self) -> Index {
         if self.trusted { self.durable() } else { self.kept }
     }
 
     /// Whether it has this entry on disk, by its own account.
-    pub fn holds(&self, index: Index, term: Term) -> bool {
+    pub(crate) fn holds(&self, index: Index, term: Term) -> bool {
         !self.state.damaged
             && self.durable() >= index
             && (index <= self.terms.before() || self.terms.at(index) == Some(term))
     }
 
     /// Records a term and vote that its disk is known to hold.
-    pub fn prove(&mut self, term: Term, vote: Option<NodeId>) {
+    pub(crate) fn prove(&mut self, term: Term, vote: Option<NodeId>) {
         if term > self.proven.0 || (term == self.proven.0 && self.proven.1.is_none()) {
             self.proven = (term, vote);
         }
@@ -278,12 +278,12 @@ impl Partition {
     }
 
     /// The voters that a replica has to go by.
-    pub fn voters_of(&self, state: &ReplicaState) -> Voters {
+    pub(crate) fn voters_of(&self, state: &ReplicaState) -> Voters {
         if self.moves { state.voters } else { self.voters }
     }
 
     /// The nodes of the replicas of which something holds.
-    pub fn nodes_where(&self, holds: impl Fn(&Replica) -> bool) -> NodeSet {
+    pub(crate) fn nodes_where(&self, holds: impl Fn(&Replica) -> bool) -> NodeSet {
         self.replicas.iter().filter(|replica| holds(replica)).map(|replica| replica.node).collect()
     }
 
@@ -301,27 +301,27 @@ impl Partition {
     }
 
     /// The last index known to be committed.
-    pub fn commit(&self) -> Index {
+    pub(crate) fn commit(&self) -> Index {
         Index(self.committed.len() as u64)
     }
 
     /// A committed entry.
-    pub fn committed(&self, index: Index) -> Option<&Committed> {
+    pub(crate) fn committed(&self, index: Index) -> Option<&Committed> {
         self.committed.get(usize::try_from(index.0.checked_sub(1)?).ok()?)
     }
 
     /// A committed entry, to add what becomes known later.
-    pub fn committed_mut(&mut self, index: Index) -> Option<&mut Committed> {
+    pub(crate) fn committed_mut(&mut self, index: Index) -> Option<&mut Committed> {
         self.committed.get_mut(usize::try_from(index.0.checked_sub(1)?).ok()?)
     }
 
     /// The position of a node among the replicas.
-    pub fn place(&self, node: NodeId) -> Option<usize> {
+    pub(crate) fn place(&self, node: NodeId) -> Option<usize> {
         self.places.get(node.0 as usize)?.map(usize::from)
     }
 
     /// The last index that every leader of a term after `term` must hold.
-    pub fn commit_before(&self, term: Term) -> Index {
+    pub(crate) fn commit_before(&self, term: Term) -> Index {
         match self.committed_in.iter().find(|(_, seen_in)| *seen_in >= term) {
             Some((first, _)) => first.previous(),
             None => self.commit(),
@@ -329,7 +329,12 @@ impl Partition {
     }
 
     /// Records the next committed entry.
-    pub fn commit_next(&mut self, entry: Option<(Term, &[u8])>, fallback: Term, seen_in: Term) {
+    pub(crate) fn commit_next(
+        &mut self,
+        entry: Option<(Term, &[u8])>,
+        fallback: Term,
+        seen_in: Term,
+    ) {
         let (term, hash) =
             entry.map_or((fallback, 0), |(term, bytes)| (term, hash::of_bytes(bytes)));
         self.committed.push(Committed { term, hash, digest: 0, stamp_ms: 0 });
@@ -356,7 +361,7 @@ pub struct Change<'a> {
 
 impl Change<'_> {
     /// Whether it has begun to lead.
-    pub fn leads_newly(&self) -> bool {
+    pub(crate) fn leads_newly(&self) -> bool {
         use driftless_core::Role::Leader;
         let old = &self.old;
         let new = &self.new.state;
@@ -364,7 +369,7 @@ impl Change<'_> {
     }
 
     /// For messages: `partition 1, node 2`.
-    pub fn who(&self) -> String {
+    pub(crate) fn who(&self) -> String {
         format!("partition {}, node {}", self.old.partition.0, self.node.0)
     }
 }
@@ -405,7 +410,7 @@ impl ClusterView {
     }
 
     /// A partition, mutable.
-    pub fn partition_mut(&mut self, id: PartitionId) -> Option<&mut Partition> {
+    pub(crate) fn partition_mut(&mut self, id: PartitionId) -> Option<&mut Partition> {
         self.partitions.get_mut(id.0 as usize)
     }
 
@@ -415,12 +420,12 @@ impl ClusterView {
     }
 
     /// All partitions, mutable.
-    pub fn partitions_mut(&mut self) -> impl Iterator<Item = &mut Partition> {
+    pub(crate) fn partitions_mut(&mut self) -> impl Iterator<Item = &mut Partition> {
         self.partitions.iter_mut()
     }
 
     /// All replicas on a node.
-    pub fn on_node(&mut self, node: NodeId) -> impl Iterator<Item = &mut Replica> {
+    pub(crate) fn on_node(&mut self, node: NodeId) -> impl Iterator<Item = &mut Replica> {
         let replicas = self.partitions.iter_mut().flat_map(|partition| &mut partition.replicas);
         replicas.filter(move |replica| replica.node == node)
     }

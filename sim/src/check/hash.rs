@@ -6,23 +6,23 @@ const LEFT: u64 = 0x9e37_79b9_7f4a_7c15;
 const RIGHT: u64 = 0xd6e8_feb8_6659_fd93;
 
 /// A 64-bit hash. It is never 0, which callers use for "unknown".
-pub fn of_bytes(bytes: &[u8]) -> u64 {
+pub(crate) fn of_bytes(bytes: &[u8]) -> u64 {
     xxh3_64(bytes).max(1)
 }
 
 /// A 64-bit hash of a digest. It is never 0.
-pub fn of_digest(digest: u128) -> u64 {
+pub(crate) fn of_digest(digest: u128) -> u64 {
     fold((digest >> 64) as u64 ^ LEFT, digest as u64 ^ RIGHT).max(1)
 }
 
 /// A number that looks random, for each number and stream.
-pub fn scatter(number: u64, stream: u64) -> u64 {
+pub(crate) fn scatter(number: u64, stream: u64) -> u64 {
     fold(fold(number ^ LEFT, RIGHT ^ stream), LEFT)
 }
 
 /// Scrambles a number: every bit of the result depends on every bit of the input.
 #[inline]
-pub fn mix(number: u64) -> u64 {
+pub(crate) fn mix(number: u64) -> u64 {
     fold(number ^ LEFT, RIGHT)
 }
 

@@ -54,7 +54,7 @@ pub struct Call<'a> {
     pub kind: Kind,
     /// The key. Callers must use different names for equal keys of different keyspaces.
     pub key: &'a [u8],
-    /// The value, for kinds that have one. It should be unique, and contain a [`token`] if the
+    /// The value, for kinds that have one. It should be unique, and contain a `token` if the
     /// reply is to be checked against the log.
     pub argument: &'a [u8],
     /// The increment, the time to live in milliseconds, or the allowed staleness in nanoseconds.
@@ -132,13 +132,13 @@ pub struct Operation {
 
 impl Operation {
     /// Whether it certainly had no effect.
-    pub fn refused(&self) -> bool {
+    pub(crate) fn refused(&self) -> bool {
         self.reply == Reply::Refused
     }
 
     /// The earliest time at which it may have taken effect. A stale read counts as if it had been
     /// sent earlier, by the allowed staleness.
-    pub fn earliest(&self) -> Moment {
+    pub(crate) fn earliest(&self) -> Moment {
         match self.kind {
             Kind::GetStale => Moment(self.invoked_at.0.saturating_sub(self.number.unsigned_abs())),
             _ => self.invoked_at,
@@ -146,7 +146,7 @@ impl Operation {
     }
 
     /// Whether its answer tells what happened, so that an order must explain it.
-    pub fn is_known(&self) -> bool {
+    pub(crate) fn is_known(&self) -> bool {
         let vague = match self.reply {
             Reply::Unknown | Reply::Refused => true,
             Reply::Error => self.kind != Kind::Increment,
@@ -298,11 +298,11 @@ impl History {
 }
 
 /// Length of a token in bytes.
-pub const TOKEN_LENGTH: usize = 12;
+pub(crate) const TOKEN_LENGTH: usize = 12;
 
 /// A token: bytes in a value by which the write can be found in the log: `~`, ten digits, `;`.
 /// Numbers should be dense, since they index a table.
-pub fn token(number: u32) -> [u8; TOKEN_LENGTH] {
+pub(crate) fn token(number: u32) -> [u8; TOKEN_LENGTH] {
     let mut text = *b"~0000000000;";
     let mut rest = number;
     for place in (1..=10).rev() {
@@ -313,7 +313,7 @@ pub fn token(number: u32) -> [u8; TOKEN_LENGTH] {
 }
 
 /// Visits the tokens in some bytes, with their offsets.
-pub fn tokens(bytes: &[u8], mut visit: impl FnMut(u32, usize)) {
+pub(crate) fn tokens(bytes: &[u8], mut visit: impl FnMut(u32, usize)) {
     // Large values have no tokens, and this search is many times faster than the loop.
     if !bytes.contains(&b'~') {
         return;
@@ -335,7 +335,7 @@ pub fn tokens(bytes: &[u8], mut visit: impl FnMut(u32, usize)) {
 }
 
 /// The last token in a value, if any.
-pub fn last_token(value: &[u8]) -> Option<u32> {
+pub(crate) fn last_token(value: &[u8]) -> Option<u32> {
     let mut found = None;
     tokens(value, |number, _| found = Some(number));
     found

@@ -16,23 +16,23 @@ use crate::excuse::Excuse;
 
 impl Checkers {
     /// The evictions and the lost writes so far.
-    pub fn losses(&self) -> &Losses {
+    pub(crate) fn losses(&self) -> &Losses {
         &self.losses
     }
 
     /// The nodes may evict keys by this policy.
-    pub fn evicts_by(&mut self, policy: Policy) {
+    pub(crate) fn evicts_by(&mut self, policy: Policy) {
         self.policy = policy;
     }
 
     /// The process of a node has ended, and its machine keeps all that it has written. Call this
     /// after [`Checkers::crashed`].
-    pub fn keeps_written(&mut self, node: NodeId) {
+    pub(crate) fn keeps_written(&mut self, node: NodeId) {
         self.killed.push(node);
     }
 
     /// A write is answered at the level `local`, so it may be lost with its leader.
-    pub fn answered_by_leader(&mut self, id: OperationId) {
+    pub(crate) fn answered_by_leader(&mut self, id: OperationId) {
         let token = write_token(self.history.operation(id));
         if token.and_then(|token| self.replies.copies(token)).is_none() {
             Excuse::LocalAck.count();
@@ -45,7 +45,7 @@ impl Checkers {
 
     /// The only call of a script has failed. The log may have the operation, which
     /// changed nothing.
-    pub fn failed_in_script(&mut self, id: OperationId) {
+    pub(crate) fn failed_in_script(&mut self, id: OperationId) {
         if let Some(token) = write_token(self.history.operation(id)) {
             self.replies.had_no_effect(token);
         }
@@ -108,7 +108,7 @@ pub(crate) type Flight = (Moment, Moment);
 
 /// All losses of a run.
 #[derive(Debug, Default)]
-pub struct Losses {
+pub(crate) struct Losses {
     evictions: Vec<Eviction>,
     /// The number of evictions whose entries are committed or replaced.
     settled: usize,
@@ -125,33 +125,28 @@ pub struct Losses {
 
 impl Losses {
     /// All evictions, oldest first.
-    pub fn evictions(&self) -> &[Eviction] {
+    pub(crate) fn evictions(&self) -> &[Eviction] {
         &self.evictions
     }
 
     /// Whether an eviction of a key may have taken effect after a moment.
-    pub fn is_evicted_since(&self, name: &str, since: Moment) -> bool {
+    pub(crate) fn is_evicted_since(&self, name: &str, since: Moment) -> bool {
         self.evicted_until(name) >= Some(since)
     }
 
     /// The latest moment at which an eviction of a key may take effect.
-    pub fn evicted_until(&self, name: &str) -> Option<Moment> {
+    pub(crate) fn evicted_until(&self, name: &str) -> Option<Moment> {
         let own = self.evictions.iter().filter(|it| it.place.1 == name.as_bytes());
         own.map(|it| it.committed.unwrap_or(Moment(u64::MAX))).max()
     }
 
     /// Whether a power cut has taken any committed entry.
-    pub fn has_lost_any(&self) -> bool {
+    pub(crate) fn has_lost_any(&self) -> bool {
         !self.lost.is_empty()
     }
 
-    /// Whether it has taken a write that names a key which begins like this.
-    pub fn has_lost(&self, name: &str) -> bool {
-        self.lost.iter().any(|end| end.names(name))
-    }
-
     /// Whether that may be a write that was sent and answered at these moments.
-    pub fn has_lost_between(&self, name: &str, sent: Moment, answered: Moment) -> bool {
+    pub(crate) fn has_lost_between(&self, name: &str, sent: Moment, answered: Moment) -> bool {
         self.lost.iter().any(|end| end.span.0 <= answered && sent <= end.span.1 && end.names(name))
     }
 

@@ -32,19 +32,19 @@ pub struct Forgotten {
 
 impl Forgotten {
     /// Whether a replica has lost an entry at this index.
-    pub fn covers(&self, index: Index) -> bool {
+    pub(crate) fn covers(&self, index: Index) -> bool {
         self.ranges.iter().any(|(first, last)| (*first..=*last).contains(&index))
     }
 
     /// Whether a replica may have committed entries that were given up.
-    pub fn is_astray(&self, replica: &Observed<'_>) -> bool {
+    pub(crate) fn is_astray(&self, replica: &Observed<'_>) -> bool {
         let newest = || replica.log.entry(replica.state.last).map(|(term, _)| term);
         let holds = |&(from, term): &_| replica.state.commit >= from && newest() < Some(term);
         self.given_up.iter().any(holds)
     }
 
     /// Whether a replica gives up its log for that of its leader.
-    pub fn is_overruled(&self, node: NodeId) -> bool {
+    pub(crate) fn is_overruled(&self, node: NodeId) -> bool {
         self.overruled.contains(&node)
     }
 

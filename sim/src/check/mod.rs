@@ -60,11 +60,14 @@ use users_known::UsersKnown;
 use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
+pub(crate) use answers::{
+    acl_enforced, appended_once, as_documented, bounded, cache_is_fresh, error_fits, exactly_once,
+    heard, linearizable, one_holder, one_moment, popped, unix_time_kept, users_known, wait_is_true,
+    waiter_first, whole_answer, whole_transaction,
+};
 pub use answers::{
-    acl_enforced, appended_once, as_documented, as_modelled, bounded, cache_is_fresh, delivered,
-    error_fits, evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment,
-    popped, reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
-    waiter_first, watch_guarantees, whole_answer, whole_transaction,
+    as_modelled, delivered, evicts_by_policy, reply_matches_commit, search, ttl_bounds,
+    watch_guarantees,
 };
 pub(crate) use answers::{
     full_refuses, guarded, hard_limit, load_holds_writes, one_server, read_after_wait,
@@ -75,20 +78,25 @@ pub(crate) use cluster::{
     arrivals_fit, catches_up, index_is_derived, majority_goes_on, older_node, short_turns,
     within_budget,
 };
-pub use cluster::{
-    false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
-    one_owner, restraint, rings,
+pub(crate) use cluster::{
+    false_suspicion, life_grows, members_converged, membership_lattice, message_loop, one_owner,
+    restraint,
 };
+pub use cluster::{liveness, rings};
 pub use consensus::{
-    applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
-    damage_remembered, durable_quorum, election_safety, history_kept, leader_completeness,
-    learner_not_ahead, log_matching, match_index, promise_is_durable, repair_is_new, state_equal,
-    state_machine_safety, term_monotonic, term_start_kept,
+    applied_monotonic, best_copy_leads, commit_is_final, config_overlap, damage_remembered,
+    durable_quorum, leader_completeness, learner_not_ahead, match_index, repair_is_new,
+    state_equal, state_machine_safety, term_monotonic, term_start_kept,
 };
-pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};
-pub use model::{batch, register_model, wall_clocks};
+pub(crate) use consensus::{
+    committed_immutable, election_safety, history_kept, log_matching, promise_is_durable,
+};
+pub(crate) use history::token;
+pub use history::{Call, History, Kind, Operation, OperationId, Reply};
+pub(crate) use model::wall_clocks;
+pub use model::{batch, register_model};
 pub use observe::{Moment, Observed, ReplicaState};
-pub use promise_is_durable::DiskProbe;
+pub(crate) use promise_is_durable::DiskProbe;
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -251,19 +259,19 @@ impl Checkers {
     }
 
     /// An engine begins a turn, and has read its wall clock.
-    pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
+    pub(crate) fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.ttl_bounds.clock_shows(at, node, wall);
         self.exports.past.clock_shows(at, wall);
     }
 
     /// New partitions have taken over.
-    pub fn resharded(&mut self, at: Moment) {
+    pub(crate) fn resharded(&mut self, at: Moment) {
         self.ttl_bounds.resharded(at);
     }
 
     /// An engine has finished a turn, and its outputs have not been carried out yet. `partitions`
     /// must include all that have changed. Afterwards call [`Checkers::next_disk_probe`].
-    pub fn after_turn(
+    pub(crate) fn after_turn(
         &mut self,
         at: Moment,
         (node, id): (NodeId, EngineId),
@@ -346,13 +354,13 @@ impl Checkers {
     /// Recover what a power cut would certainly leave there, and pass it to
     /// [`Checkers::probed_replicas`] or [`Checkers::probed_hard_state`]. Repeat until this returns
     /// `None`. Recover from a copy, so that the run is not disturbed.
-    pub fn next_disk_probe(&mut self) -> Option<DiskProbe> {
+    pub(crate) fn next_disk_probe(&mut self) -> Option<DiskProbe> {
         self.promises.next_probe()
     }
 
     /// The replicas recovered from the requested disk. `None`: a fault has damaged it, so there is
     /// nothing to check.
-    pub fn probed_replicas(
+    pub(crate) fn probed_replicas(
         &mut self,
         at: Moment,
         node: NodeId,
@@ -366,14 +374,14 @@ impl Checkers {
         for (&id, outline) in recovered.into_iter().flatten() {
             let Some(partition) = self.cluster.partition_mut(id) else { continue };
             if let Some(place) = partition.place(node) {
-                self.promises.check_replica(partition, place, outline, &mut self.found);
+                PromiseIsDurable::check_replica(partition, place, outline, &mut self.found);
             }
         }
     }
 
     /// The replicas that a node would recover after a power cut, where entries are acknowledged
     /// before they are synced.
-    pub fn power_would_leave(
+    pub(crate) fn power_would_leave(
         &mut self,
         at: Moment,
         node: NodeId,
@@ -389,7 +397,7 @@ impl Checkers {
     }
 
     /// The term and vote on the requested disk. `None`: as for [`Checkers::probed_replicas`].
-    pub fn probed_hard_state(
+    pub(crate) fn probed_hard_state(
         &mut self,
         at: Moment,
         node: NodeId,
@@ -404,7 +412,7 @@ impl Checkers {
     }
 
     /// A node's process has ended, for any reason.
-    pub fn crashed(&mut self, node: NodeId) {
+    pub(crate) fn crashed(&mut self, node: NodeId) {
         for replica in self.cluster.on_node(node) {
             replica.up = false;
             self.losses.strays(self.found.at, (replica.state.partition, node), false);
@@ -414,7 +422,7 @@ impl Checkers {
     }
 
     /// An engine has been recovered, or created, and has not taken a turn yet.
-    pub fn recovered(&mut self, at: Moment, node: NodeId, id: EngineId, engine: &Engine) {
+    pub(crate) fn recovered(&mut self, at: Moment, node: NodeId, id: EngineId, engine: &Engine) {
         self.found.at = at;
         self.ttl_bounds.starts(at);
         self.ttl_kept.clocks.started(node);
@@ -438,7 +446,7 @@ impl Checkers {
 
     /// A fault has damaged durable bytes of a node. From now on its lost promises are no violation,
     /// until the replica has repaired itself.
-    pub fn disk_damaged(&mut self, node: NodeId) {
+    pub(crate) fn disk_damaged(&mut self, node: NodeId) {
         for partition in self.cluster.partitions_mut() {
             let commit = partition.commit();
             if let Some(place) = partition.place(node) {
@@ -452,7 +460,7 @@ impl Checkers {
     }
 
     /// Number of entries committed since a fault damaged the disk of a replica.
-    pub fn committed_since_damage(&self, node: usize, partition: PartitionId) -> u64 {
+    pub(crate) fn committed_since_damage(&self, node: usize, partition: PartitionId) -> u64 {
         let Some(partition) = self.cluster.partition(partition) else { return 0 };
         let place = partition.place(NodeId(node as u32 + 1));
         place.map_or(0, |place| partition.commit().0 - partition.replicas[place].damaged_at.0)
@@ -460,7 +468,7 @@ impl Checkers {
 
     /// A node's disk was restored from an old copy. All bytes on it are valid, so only other nodes
     /// can tell.
-    pub fn put_back(&mut self, node: NodeId) {
+    pub(crate) fn put_back(&mut self, node: NodeId) {
         self.disk_damaged(node);
         for replica in self.cluster.on_node(node) {
             replica.put_back = true;
@@ -470,7 +478,7 @@ impl Checkers {
     }
 
     /// A membership machine has restarted, and its view starts empty.
-    pub fn gossip_started(&mut self, node: NodeId) {
+    pub(crate) fn gossip_started(&mut self, node: NodeId) {
         self.membership.started(node);
         self.gossip.started(node);
     }
@@ -481,7 +489,7 @@ impl Checkers {
     }
 
     /// A membership machine has finished a turn.
-    pub fn after_gossip(&mut self, at: Moment, node: NodeId, out: &ClusterOutputs) {
+    pub(crate) fn after_gossip(&mut self, at: Moment, node: NodeId, out: &ClusterOutputs) {
         self.found.at = at;
         for event in &out.events {
             if let Event::Member { node: subject, liveness, incarnation } = *event {
@@ -494,17 +502,17 @@ impl Checkers {
 
     /// From now on no fault touches these nodes and their links, and they all run. They are all
     /// nodes, or a core with a majority. `silent`: the others do not run.
-    pub fn healed(&mut self, at: Moment, core: &[NodeId], silent: bool) {
+    pub(crate) fn healed(&mut self, at: Moment, core: &[NodeId], silent: bool) {
         self.heal = Some(Heal::new(at, core, silent, &self.cluster));
     }
 
     /// All nodes run, and datagrams reach all of them, at least through others.
-    pub fn all_is_well(&mut self) {
+    pub(crate) fn all_is_well(&mut self) {
         self.false_suspicion.all_is_well();
     }
 
     /// A node of the core with a wrong view of another one. By the end of a run there must be none.
-    pub fn members_apart(&self) -> Option<String> {
+    pub(crate) fn members_apart(&self) -> Option<String> {
         let core = self.heal.as_ref()?.core.as_slice();
         members_converged::mistake(&self.membership, core, self.setup.nodes)
     }
@@ -512,7 +520,7 @@ impl Checkers {
     /// The run is over. Call [`Checkers::gone`] for clients of nodes outside the core first, and
     /// let the clients be silent for a while. Checks convergence and liveness, if
     /// [`Checkers::healed`] was called, and searches for a linearization.
-    pub fn at_end(&mut self, at: Moment) {
+    pub(crate) fn at_end(&mut self, at: Moment) {
         self.found.at = at;
         liveness::terms_bounded(&self.cluster, self.setup.election_timeout, &mut self.found);
         if let Some(heal) = &self.heal {
@@ -535,33 +543,33 @@ impl Checkers {
     }
 
     /// How much the search at the end has looked at.
-    pub fn searched(&self) -> Searched {
+    pub(crate) fn searched(&self) -> Searched {
         self.searched
     }
 
     /// The history of operations.
-    pub fn history(&self) -> &History {
+    pub(crate) fn history(&self) -> &History {
         &self.history
     }
 
     /// Starts to record changes in the watched keyspace.
-    pub fn watch_changes(&mut self) {
+    pub(crate) fn watch_changes(&mut self) {
         self.watched_changes.get_or_insert_default();
     }
 
     /// A command of a logged-in client was carried out.
-    pub fn carried_out(&mut self, at: Moment, command: &CarriedOut<'_>) {
+    pub(crate) fn carried_out(&mut self, at: Moment, command: &CarriedOut<'_>) {
         self.found.at = at;
         self.permissions.carried_out(command, &mut self.found);
     }
 
     /// Whether a user is in the set with this digest; `None` if the set is unknown.
-    pub fn has_user(&self, digest: u128, user: &str) -> Option<bool> {
+    pub(crate) fn has_user(&self, digest: u128, user: &str) -> Option<bool> {
         self.permissions.has(digest, user)
     }
 
     /// The changes in the watched keyspace.
-    pub fn watched_changes(&self) -> &WatchedChanges {
+    pub(crate) fn watched_changes(&self) -> &WatchedChanges {
         self.watched_changes.as_ref().expect("a client watches")
     }
 
@@ -571,19 +579,19 @@ impl Checkers {
     }
 
     /// Memory corruption has changed a key of a replica.
-    pub fn corrupted(&mut self, partition: PartitionId) {
+    pub(crate) fn corrupted(&mut self, partition: PartitionId) {
         if let Some(partition) = self.cluster.partition_mut(partition) {
             partition.corrupted = true;
         }
     }
 
     /// Whether a partition keeps corrupted keys, because no replica had the right ones.
-    pub fn keeps_wrong_keys(&self, partition: PartitionId) -> bool {
+    pub(crate) fn keeps_wrong_keys(&self, partition: PartitionId) -> bool {
         self.cluster.partition(partition).is_some_and(|partition| partition.keeps_wrong_keys)
     }
 
     /// The configuration.
-    pub fn setup(&self) -> &Setup {
+    pub(crate) fn setup(&self) -> &Setup {
         &self.setup
     }
 

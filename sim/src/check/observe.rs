@@ -10,13 +10,13 @@ pub struct Moment(pub u64);
 impl Moment {
     /// This many milliseconds later.
     #[must_use]
-    pub const fn plus_ms(self, ms: u64) -> Self {
+    pub(crate) const fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms.saturating_mul(1_000_000)))
     }
 
     /// This many milliseconds earlier, or the start.
     #[must_use]
-    pub const fn minus_ms(self, ms: u64) -> Self {
+    pub(crate) const fn minus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_sub(ms.saturating_mul(1_000_000)))
     }
 }
@@ -59,7 +59,7 @@ impl Voters {
     }
 
     /// Whether some nodes are a quorum.
-    pub fn is_quorum(self, nodes: NodeSet) -> bool {
+    pub(crate) fn is_quorum(self, nodes: NodeSet) -> bool {
         let majority = |set: NodeSet| (set.0 & nodes.0).count_ones() > set.0.count_ones() / 2;
         majority(self.sets[0]) && (self.sets[1].0 == 0 || majority(self.sets[1]))
     }

@@ -77,7 +77,7 @@ impl Checkers {
     }
 
     /// An operator accepts the loss of data, so the node may follow old rings again.
-    pub fn accepts_loss(&mut self) {
+    pub(crate) fn accepts_loss(&mut self) {
         self.has_lost_rings = true;
         self.found.excuse_lost_writes();
     }

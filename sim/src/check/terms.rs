@@ -18,7 +18,7 @@ impl Terms {
     }
 
     /// The last index without a known term.
-    pub fn before(&self) -> Index {
+    pub(crate) fn before(&self) -> Index {
         self.before
     }
 
@@ -32,7 +32,7 @@ impl Terms {
     }
 
     /// The first index of a term; `None` if it is unknown or does not exist.
-    pub fn first_of(&self, term: Term) -> Option<Index> {
+    pub(crate) fn first_of(&self, term: Term) -> Option<Index> {
         self.runs.iter().rev().find(|run| run.1 == term).map(|run| run.0)
     }
 

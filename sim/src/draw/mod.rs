@@ -153,7 +153,7 @@ fn sometimes(chance: &mut Chance, from: &[u64]) -> u64 {
 
 /// The most bytes of the two checkpoints at the start of each log segment. A log bound without room
 /// for them would cause endless snapshots.
-pub const CHECKPOINTS: u64 = 9 << 10;
+pub(crate) const CHECKPOINTS: u64 = 9 << 10;
 
 fn draw_limits(chance: &mut Chance, limits: &mut Limits) {
     limits.append_bytes = pick(chance, &[1, 200, 4 << 10, 256 << 10]);
@@ -463,7 +463,7 @@ fn draw_lease_ends(chance: &mut Chance, options: &mut Options) {
 }
 
 /// Varies the settings in which nodes may differ.
-pub fn vary_settings(mut config: EngineConfig, chance: &mut Chance) -> EngineConfig {
+pub(crate) fn vary_settings(mut config: EngineConfig, chance: &mut Chance) -> EngineConfig {
     let timing = &mut config.timing;
     let limits = &mut config.limits;
     timing.election_timeout.0 = timing.election_timeout.0 * chance.between(2, 4) / 2;

@@ -1,33 +1,33 @@
 //! Streams of random numbers, one for each concern.
 
 /// Size and shape of the cluster.
-pub const SHAPE: u64 = 1;
+pub(crate) const SHAPE: u64 = 1;
 /// Limits and timeouts.
-pub const KNOBS: u64 = 2;
+pub(crate) const KNOBS: u64 = 2;
 /// Which faults happen.
 pub const FAULTS: u64 = 3;
 /// Commands of clients.
-pub const WORKLOAD: u64 = 4;
+pub(crate) const WORKLOAD: u64 = 4;
 /// Faults of messages.
-pub const NETWORK: u64 = 5;
+pub(crate) const NETWORK: u64 = 5;
 /// How long disks take, and what they lose.
-pub const DISK: u64 = 6;
+pub(crate) const DISK: u64 = 6;
 /// When planned faults happen, and which nodes they hit.
-pub const PLAN: u64 = 7;
+pub(crate) const PLAN: u64 = 7;
 /// Errors of clocks.
-pub const CLOCKS: u64 = 8;
+pub(crate) const CLOCKS: u64 = 8;
 /// Which events trigger a fault.
-pub const TRIGGERS: u64 = 9;
+pub(crate) const TRIGGERS: u64 = 9;
 /// Which windows a seed aims at.
 pub(crate) const WINDOWS: u64 = 281;
 /// Timing of the membership protocol.
-pub const MEMBERS: u64 = 10;
+pub(crate) const MEMBERS: u64 = 10;
 /// How often the checkers read disks.
-pub const CHECKS: u64 = 11;
+pub(crate) const CHECKS: u64 = 11;
 /// When logs are synced.
-pub const FSYNC: u64 = 12;
+pub(crate) const FSYNC: u64 = 12;
 /// Whether there are large values.
-pub const LARGE: u64 = 13;
+pub(crate) const LARGE: u64 = 13;
 /// Whether syncs overlap.
 pub(crate) const OVERLAP: u64 = 100;
 /// Whether the seed has slow links, and which.
@@ -35,61 +35,61 @@ pub(crate) const SLOW_LINKS: u64 = 760;
 /// Which node has to catch up over them.
 pub(crate) const CATCH_UP: u64 = 761;
 /// Whether workers use a stream.
-pub const STREAMS: u64 = 50;
+pub(crate) const STREAMS: u64 = 50;
 /// Events at the end of leases.
-pub const LEASE_ENDS: u64 = 14;
+pub(crate) const LEASE_ENDS: u64 = 14;
 /// Whether clients send all kinds of commands.
-pub const MIXED_COMMANDS: u64 = 16;
+pub(crate) const MIXED_COMMANDS: u64 = 16;
 /// How collections are stored, and whether clients use them.
-pub const COLLECTIONS: u64 = 17;
+pub(crate) const COLLECTIONS: u64 = 17;
 /// Whether there are lost nodes, and further commands such as WAIT and CHANGES.
-pub const EXTRAS: u64 = 20;
+pub(crate) const EXTRAS: u64 = 20;
 /// The random choices of those.
-pub const EXTRA_CHOICES: u64 = 21;
+pub(crate) const EXTRA_CHOICES: u64 = 21;
 /// Whether clients use channels.
-pub const CHANNELS: u64 = 22;
+pub(crate) const CHANNELS: u64 = 22;
 /// The random choices of those clients.
-pub const CHANNEL_CHOICES: u64 = 23;
+pub(crate) const CHANNEL_CHOICES: u64 = 23;
 /// Whether clients cache keys.
-pub const CACHES: u64 = 70;
+pub(crate) const CACHES: u64 = 70;
 /// The random choices of those clients.
-pub const CACHE_CHOICES: u64 = 71;
+pub(crate) const CACHE_CHOICES: u64 = 71;
 /// Whether clients read backups, and their choices from 1,000 above on.
-pub const BACKUPS: u64 = 72;
+pub(crate) const BACKUPS: u64 = 72;
 /// Whether clients use queues.
-pub const QUEUES: u64 = 24;
+pub(crate) const QUEUES: u64 = 24;
 /// The random choices of those clients.
-pub const QUEUE_CHOICES: u64 = 25;
+pub(crate) const QUEUE_CHOICES: u64 = 25;
 /// The random choices of clients that use collections.
-pub const COLLECTION_CHOICES: u64 = 26;
+pub(crate) const COLLECTION_CHOICES: u64 = 26;
 /// Whether and how nodes come and go.
-pub const ELASTIC: u64 = 27;
+pub(crate) const ELASTIC: u64 = 27;
 /// Acknowledgement levels.
-pub const ACK: u64 = 29;
+pub(crate) const ACK: u64 = 29;
 /// When nodes join, and what the operator does.
-pub const OPERATOR: u64 = 28;
+pub(crate) const OPERATOR: u64 = 28;
 /// Whether there are eventual keyspaces, and what clients do there.
-pub const EVENTUAL: u64 = 30;
+pub(crate) const EVENTUAL: u64 = 30;
 /// The random choices of those clients.
-pub const EVENTUAL_CHOICES: u64 = 31;
+pub(crate) const EVENTUAL_CHOICES: u64 = 31;
 /// Whether nodes run short of memory and disk.
-pub const PRESSURE: u64 = 40;
+pub(crate) const PRESSURE: u64 = 40;
 /// Whether clients use scripts, and their choices from 1,000 above on.
-pub const SCRIPTS: u64 = 60;
+pub(crate) const SCRIPTS: u64 = 60;
 /// Whether clients append to journals, and whether all features occur together.
-pub const TOGETHER: u64 = 80;
+pub(crate) const TOGETHER: u64 = 80;
 /// How a settled cluster is troubled.
-pub const RESTRAINT: u64 = 81;
+pub(crate) const RESTRAINT: u64 = 81;
 /// Whether there are echoes, few peers, or an older node.
-pub const UNKIND: u64 = 82;
+pub(crate) const UNKIND: u64 = 82;
 /// Which settings are extreme.
-pub const EXTREMES: u64 = 87;
+pub(crate) const EXTREMES: u64 = 87;
 /// Which old messages arrive again at each node, from this number on.
-pub const ECHOES: u64 = 8_300;
+pub(crate) const ECHOES: u64 = 8_300;
 /// Whether nodes accept the loss of writes.
-pub const ACCEPTED_LOSS: u64 = 90;
+pub(crate) const ACCEPTED_LOSS: u64 = 90;
 /// Which disks are lost then.
-pub const LOST_DISKS: u64 = 91;
+pub(crate) const LOST_DISKS: u64 = 91;
 /// Whether there are greedy clients.
 pub(crate) const GREEDY: u64 = 96;
 /// What they do.
@@ -135,11 +135,11 @@ pub(crate) const SEARCHES: u64 = 1_100;
 /// What happens to the files of stopped nodes, from this number on by the moment.
 pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.
-pub const SETTINGS: u64 = 1 << 32;
+pub(crate) const SETTINGS: u64 = 1 << 32;
 /// Its settings for clients, in the same way.
 pub(crate) const CLIENT_SETTINGS: u64 = 3 << 32;
 /// The limits of each node in each period, from this number on.
-pub const LIMITS: u64 = 1 << 48;
+pub(crate) const LIMITS: u64 = 1 << 48;
 /// The heap of each node in each period, from this number on.
 pub(crate) const HEAPS: u64 = 1 << 52;
 

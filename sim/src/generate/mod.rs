@@ -5,7 +5,7 @@
 
 pub(crate) mod body;
 pub mod grammar;
-pub mod script;
+pub(crate) mod script;
 mod words;
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use grammar::{GRAMMAR, Row, Sender};
 use words::{Heard, Words};
 
 /// The keyspaces of these commands. The grammar names them too.
-pub const KEYSPACES: [u8; 2] = [5, 6];
+pub(crate) const KEYSPACES: [u8; 2] = [5, 6];
 
 /// The groups of commands for each type of key, as `COMMAND DOCS` names them.
 const TYPES: [&str; 9] =
@@ -38,11 +38,11 @@ pub type Command = Vec<Bytes>;
 
 /// Commands that a client sends at once.
 #[derive(Debug, Default)]
-pub struct Burst {
+pub(crate) struct Burst {
     /// The commands.
-    pub commands: Vec<Command>,
+    pub(crate) commands: Vec<Command>,
     /// Whether the connection is of no more use afterwards.
-    pub is_last: bool,
+    pub(crate) is_last: bool,
 }
 
 /// The source of the commands of one run.
@@ -171,7 +171,7 @@ impl Generator {
     }
 
     /// The next commands of a client. `unix_millis` is the present time.
-    pub fn burst(&self, chance: &mut Chance, unix_millis: u64) -> Burst {
+    pub(crate) fn burst(&self, chance: &mut Chance, unix_millis: u64) -> Burst {
         let mut words = Words::new(self, chance, unix_millis);
         let mut burst = Burst::default();
         for _ in 0..words.chance.between(1, 4) {
@@ -196,7 +196,7 @@ impl Generator {
     }
 
     /// Learns from an answer, so that later commands can name its ids, cursors and payloads.
-    pub fn hear(&mut self, command: &Command, answer: &[u8]) {
+    pub(crate) fn hear(&mut self, command: &Command, answer: &[u8]) {
         self.heard.add(command, answer);
     }
 
@@ -206,7 +206,7 @@ impl Generator {
     }
 
     /// One command on keys, without a transaction or a script around it.
-    pub fn on_keys(&self, chance: &mut Chance, unix_millis: u64) -> Command {
+    pub(crate) fn on_keys(&self, chance: &mut Chance, unix_millis: u64) -> Command {
         Words::new(self, chance, unix_millis).on_keys()
     }
 }

@@ -1,26 +1,16 @@
 //! Scripts that run other commands, as texts and as functions. `body.rs` has their code.
 
 use super::Command;
-use super::body::{BODIES, Body, Shebang, any_body};
+use super::body::{Body, Shebang, any_body};
 use crate::check::model::database::{Bytes, payload};
 
 /// The name of the library, and that of its function which may write.
-pub const LIBRARY: &str = "model";
+pub(crate) const LIBRARY: &str = "model";
 /// The name of its function which only reads.
-pub const READER: &str = "model_ro";
-
-/// The text for EVAL that returns the replies of all its commands.
-pub fn text() -> &'static str {
-    &BODIES[0].text
-}
-
-/// Its SHA-1.
-pub fn sha() -> String {
-    BODIES[0].sha.clone()
-}
+pub(crate) const READER: &str = "model_ro";
 
 /// The code for FUNCTION LOAD.
-pub fn library() -> String {
+pub(crate) fn library() -> String {
     let body = any_body();
     format!(
         "#!lua name={LIBRARY}\nlocal function run(KEYS, ARGV) {body} end \
@@ -30,7 +20,7 @@ pub fn library() -> String {
 }
 
 /// The same for FUNCTION RESTORE.
-pub fn library_payload() -> Bytes {
+pub(crate) fn library_payload() -> Bytes {
     const FUNCTION: u8 = 245;
     payload::seal(&[FUNCTION], &[library().into()])
 }
@@ -56,7 +46,7 @@ pub(crate) fn wrap(name: &str, body: &Body, key: &[u8], calls: &[Command]) -> Co
 
 /// The commands in the arguments behind the name of EVAL and its relatives; `None` for another
 /// script.
-pub fn unwrap(args: &[Bytes]) -> Option<Vec<&[Bytes]>> {
+pub(crate) fn unwrap(args: &[Bytes]) -> Option<Vec<&[Bytes]>> {
     parse(args).map(|(_, calls)| calls)
 }
 

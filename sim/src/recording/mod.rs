@@ -20,7 +20,6 @@ const DEPTH: usize = 2;
 
 /// What has become of one file: of an engine, or of a membership machine.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Replayed {
     /// The file.
     pub path: PathBuf,
@@ -52,7 +51,6 @@ pub enum Stop {
 
 /// The outcome of [`replay`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Report {
     /// All files, by their paths.
     pub files: Vec<Replayed>,

@@ -19,7 +19,6 @@ use adversary::{Step, World};
 
 /// One state machine with an adversary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-#[non_exhaustive]
 pub enum SmallWorld {
     /// Elections, replication, leases, moves and repairs.
     Raft,
@@ -33,7 +32,6 @@ pub enum SmallWorld {
 
 /// A seed that has broken a promise.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Failure {
     /// The seed.
     pub seed: u64,

@@ -275,11 +275,8 @@ fn add_strangers(called: usize, world: &mut World) {
     let first = world.plan.nodes;
     let later = world.plan.founders as u32 + 1;
     let members = [(NodeId(1), first), (NodeId(2), called), (NodeId(later), first + 1)];
-    let mut ring = RingFacts::default();
-    ring.id = 1;
-    ring.epoch = 2;
-    ring.last_node = later;
-    ring.has_first = true;
+    let ring =
+        RingFacts { id: 1, epoch: 2, last_node: later, has_first: true, ..RingFacts::default() };
     for (node, host) in [members[0], members[2]] {
         let others = members.iter().filter(|(other, _)| *other != node);
         let addresses: BTreeMap<_, _> = others.map(|(it, at)| (*it, address_of(*at))).collect();

@@ -128,10 +128,12 @@ impl Host {
     /// Starts a process on an empty directory.
     pub(super) fn search(&mut self, now: Instant) {
         let founders = self.config.settings.founders();
-        let mut given = Given::default();
-        given.founders = Some(founders);
-        given.states_founders = true;
-        given.settings = vec![("total-nodes", founders.to_string())];
+        let given = Given {
+            founders: Some(founders),
+            states_founders: true,
+            settings: vec![("total-nodes", founders.to_string())],
+            ..Given::default()
+        };
         self.change(Process::Searching(Box::new(Searching {
             search: call!(Search::new(self.config.clone(), given, now)),
             round: Round::default(),
@@ -144,14 +146,15 @@ impl Host {
     /// Starts a process on a claimed directory. `was_used`: an earlier process has claimed it.
     pub(super) fn run(&mut self, was_used: bool, now: Instant, loads_for: Span) {
         let files = self.files.as_ref().expect("it has claimed its directory");
-        let mut claim = Claim::default();
-        claim.instance = files.instance;
-        claim.secret = Some(files.secret);
-        claim.origin = files.origin;
-        claim.was_used = was_used;
-        claim.had_others = files.had_others;
-        claim.pause = CALL_EVERY;
-        claim.probe_period = Span::millis(1_000);
+        let claim = Claim {
+            instance: files.instance,
+            secret: Some(files.secret),
+            origin: files.origin,
+            was_used,
+            had_others: files.had_others,
+            pause: CALL_EVERY,
+            probe_period: Span::millis(1_000),
+        };
         let mut vetting = call!(Vetting::new(self.config.clone(), claim));
         if files.past_since.is_some() {
             call!(Vetting::recall_past(&mut vetting));
@@ -193,9 +196,11 @@ impl Host {
 
     /// Gives the machine of a running process the present facts and an input, as a node does.
     pub(super) fn vet<T>(&mut self, now: Instant, input: impl FnOnce(&mut Vetting) -> T) -> T {
-        let mut facts = Facts::default();
-        facts.ring = self.ring();
-        facts.addresses = self.files.as_ref().expect("it has a directory").addresses.clone();
+        let mut facts = Facts {
+            ring: self.ring(),
+            addresses: self.files.as_ref().expect("it has a directory").addresses.clone(),
+            ..Facts::default()
+        };
         let running = self.running().expect("it runs");
         facts.now = Instant(now.since(running.started).0);
         call!(Vetting::observe(&mut running.vetting, facts));
@@ -248,9 +253,11 @@ impl Host {
 
     /// The ring that its engines follow.
     fn ring(&self) -> RingFacts {
-        let mut first = RingFacts::default();
-        first.last_node = self.config.settings.founders();
-        first.has_first = true;
+        let first = RingFacts {
+            last_node: self.config.settings.founders(),
+            has_first: true,
+            ..RingFacts::default()
+        };
         self.stored_ring().filter(|_| self.is_serving()).unwrap_or(first)
     }
 

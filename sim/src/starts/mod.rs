@@ -20,7 +20,6 @@ use world::World;
 
 /// What a seed has shown.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The first violation.
     pub failed: Option<Finding>,

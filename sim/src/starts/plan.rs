@@ -106,7 +106,7 @@ pub(super) fn address_of(host: usize) -> SocketAddr {
 pub(super) fn resolve(target: &Target) -> SocketAddr {
     let peer = match target {
         Target::Node(address) => return *address,
-        peer => peer.to_string(),
+        peer @ Target::Peer(_) => peer.to_string(),
     };
     let named = peer.strip_prefix("host").and_then(|it| it.split_once(':')?.0.parse().ok());
     named.map_or_else(|| peer.parse().expect("a peer is a name or an address"), address_of)

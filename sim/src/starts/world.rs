@@ -152,7 +152,9 @@ impl World {
                 self.claim(host, Some(&greetings[&host_at(at)]))
             }
             Decision::Refuse(refusal @ Refusal::Orphaned) => self.end(host, &refusal),
-            other => unreachable!("all nodes have the same founders and secret: {other:?}"),
+            other @ Decision::Refuse(_) => {
+                unreachable!("all nodes have the same founders and secret: {other:?}")
+            }
         }
     }
 
@@ -379,11 +381,13 @@ impl World {
             let survivor = self.hosts[host].running().expect("it serves").survivor;
             survivor.founds(now).map_err(|it| blame(host, &it))?;
         }
-        let mut ring = RingFacts::default();
-        ring.id = Span(now.0).as_millis();
-        ring.epoch = 1;
-        ring.last_node = self.plan.founders as u32;
-        ring.has_first = true;
+        let ring = RingFacts {
+            id: Span(now.0).as_millis(),
+            epoch: 1,
+            last_node: self.plan.founders as u32,
+            has_first: true,
+            ..RingFacts::default()
+        };
         let files = self.hosts[0].files.as_mut().expect("it serves");
         files.ring = Some(ring);
         files.past_since = Some(now);

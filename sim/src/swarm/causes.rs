@@ -8,7 +8,6 @@ use crate::shrink::failure::Failure;
 
 /// Seeds that break the same rule of the same checker, or fail at the same assertion.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Cause {
     /// The seeds, in order. There is at least one.
     pub seeds: Vec<u64>,

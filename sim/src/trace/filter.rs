@@ -10,7 +10,6 @@ use crate::queue::{MS, Time};
 
 /// Chooses records. A record has to meet each condition that is set.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Filter {
     /// Whether details are shown even if `kinds` does not name them.
     pub details: bool,

@@ -127,7 +127,7 @@ fn bytes_of(name: &str, field: &str, bytes: &[u8]) -> String {
 
 /// A key or value on one line. Unless it is one plain word, it stands in quotes, with escapes as
 /// `redis-cli` prints them. A long one is cut.
-pub fn show_bytes(bytes: &[u8]) -> String {
+pub(crate) fn show_bytes(bytes: &[u8]) -> String {
     let shown = &bytes[..bytes.len().min(MOST_BYTES)];
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"\\".contains(byte);
     let mut text = if !shown.is_empty() && shown.iter().all(is_plain) {
@@ -151,7 +151,7 @@ pub(crate) fn on_one_line(text: &str) -> String {
 }
 
 /// A command on one line. A long one is cut.
-pub fn show_words<'a>(mut words: impl Iterator<Item = &'a [u8]>) -> String {
+pub(crate) fn show_words<'a>(mut words: impl Iterator<Item = &'a [u8]>) -> String {
     let mut shown: Vec<_> = words.by_ref().take(MOST_WORDS).map(show_bytes).collect();
     match words.count() {
         0 => {}

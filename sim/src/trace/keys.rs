@@ -45,7 +45,7 @@ impl Keys {
 
     /// The first keys that differ, each with both values. `places` says where the two copies are
     /// from, such as `on n1`.
-    pub fn difference(&self, other: &Self, places: [&str; 2]) -> Option<String> {
+    pub(crate) fn difference(&self, other: &Self, places: [&str; 2]) -> Option<String> {
         let only_there = other.0.keys().filter(|key| !self.0.contains_key(key));
         let differ = self.0.keys().filter(|key| self.0.get(key) != other.0.get(key));
         let mut keys = differ.chain(only_there);
@@ -63,7 +63,7 @@ impl Keys {
 }
 
 /// A value on one line. A long one is cut.
-pub fn show_value(value: Value<'_>) -> String {
+pub(crate) fn show_value(value: Value<'_>) -> String {
     Held::of(value).show(0)
 }
 

@@ -21,9 +21,10 @@ use crate::queue::{MS, Time};
 pub use filter::Filter;
 use flights::Flights;
 pub(crate) use frames::on_one_line;
-pub use frames::{show_bytes, show_words};
+pub(crate) use frames::{show_bytes, show_words};
 pub(crate) use keys::Comparison;
-pub use keys::{Keys, show_value};
+pub use keys::Keys;
+pub(crate) use keys::show_value;
 use record::Names;
 pub use record::{Delivery, Kind, Party, Process, Record};
 use transcript::Transcript;
@@ -61,18 +62,18 @@ impl Trace {
         Self { enabled, ..Self::default() }
     }
 
-    /// A trace that also keeps details: see [`Kind::is_detail`].
+    /// A trace that also keeps details: see `Kind::is_detail`.
     pub fn detailed() -> Self {
         Self { enabled: true, detailed: true, ..Self::default() }
     }
 
     /// Whether the trace is enabled.
-    pub fn enabled(&self) -> bool {
+    pub(crate) fn enabled(&self) -> bool {
         self.enabled
     }
 
     /// Whether it keeps details.
-    pub fn is_detailed(&self) -> bool {
+    pub(crate) fn is_detailed(&self) -> bool {
         self.detailed
     }
 
@@ -112,7 +113,7 @@ impl Trace {
 
     /// Adds a record that concerns a second party.
     #[inline]
-    pub fn tell_of(
+    pub(crate) fn tell_of(
         &mut self,
         at: Time,
         party: Party,
@@ -129,7 +130,7 @@ impl Trace {
 
     /// Adds an event of an engine or of a membership machine.
     #[inline]
-    pub fn event(&mut self, at: Time, node: NodeId, event: &Event) {
+    pub(crate) fn event(&mut self, at: Time, node: NodeId, event: &Event) {
         if self.enabled && events::is_traced(event) {
             self.add(events::record(at, node, event));
         }
@@ -152,7 +153,7 @@ impl Trace {
 
     /// A node sends frames. Each counts as lost until it arrives.
     #[inline]
-    pub fn sent(&mut self, at: Time, from: NodeId, to: NodeId, frames: &[u8]) {
+    pub(crate) fn sent(&mut self, at: Time, from: NodeId, to: NodeId, frames: &[u8]) {
         if self.detailed {
             self.flights.sent(&mut self.records, at, (from, to), flights::Load::Frames(frames));
         }
@@ -160,7 +161,7 @@ impl Trace {
 
     /// Whole frames arrive. They are matched with the sent ones by their bytes.
     #[inline]
-    pub fn arrived(&mut self, at: Time, from: NodeId, to: NodeId, frames: &[u8]) {
+    pub(crate) fn arrived(&mut self, at: Time, from: NodeId, to: NodeId, frames: &[u8]) {
         self.settle(Delivery::Delivered(at), (from, to), flights::Load::Frames(frames));
     }
 
@@ -223,17 +224,17 @@ impl Trace {
     }
 
     /// Whether answers and commits get a line at the moment.
-    pub fn shows_answers(&self) -> bool {
+    pub(crate) fn shows_answers(&self) -> bool {
         self.enabled && !self.quiet
     }
 
     /// Leaves answers and commits out for a while, where there are many.
-    pub fn set_quiet(&mut self, quiet: bool) {
+    pub(crate) fn set_quiet(&mut self, quiet: bool) {
         self.quiet = quiet;
     }
 
     /// Whether some line contains this text. Lines that echo the scenario do not count.
-    pub fn has_line_with(&self, text: &str) -> bool {
+    pub(crate) fn has_line_with(&self, text: &str) -> bool {
         let is_own = |line: &str| line.split_whitespace().nth(1) == Some(">");
         self.text.lines().any(|line| !is_own(line) && line.contains(text))
     }

@@ -49,7 +49,6 @@ impl Party {
 
 /// The kinds of events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Kind {
     /// A line of a scenario.
     Script,
@@ -156,7 +155,7 @@ impl Kind {
     }
 
     /// Whether only a detailed trace keeps it. The usual text has no line for it.
-    pub fn is_detail(self) -> bool {
+    pub(crate) fn is_detail(self) -> bool {
         matches!(
             self,
             Self::Begins

@@ -329,7 +329,7 @@ impl Backups {
             clients.connections.model.judge_backup(&reading.modelled, reading.begun)?;
         }
         let is_lost = |number| clients.checkers.losses().excuses(PREFIX, self.flights[&number]);
-        self.one_moment.judge_except(&reading.backup, is_lost)
+        self.one_moment.judge(&reading.backup, is_lost)
     }
 
     /// The first client that reads backups.

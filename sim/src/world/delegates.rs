@@ -27,22 +27,22 @@ impl World {
     }
 
     /// Whether a client waits for an answer.
-    pub fn waits(&self, client: usize) -> bool {
+    pub(crate) fn waits(&self, client: usize) -> bool {
         self.connections.waits(client)
     }
 
     /// Takes the last answer to a client.
-    pub fn take_answer(&mut self, client: usize) -> Option<String> {
+    pub(crate) fn take_answer(&mut self, client: usize) -> Option<String> {
         self.connections.take_answer(client)
     }
 
     /// From its next connection on, a client of a scenario uses cluster mode.
-    pub fn in_cluster_mode(&mut self, client: usize) {
+    pub(crate) fn in_cluster_mode(&mut self, client: usize) {
         self.connections.in_cluster_mode(client);
     }
 
     /// Damages a disk of a node whose process does not run.
-    pub fn damage_disk(&mut self, node: usize, how: Damage) {
+    pub(crate) fn damage_disk(&mut self, node: usize, how: Damage) {
         context!(self).damage_disk(node, how);
     }
 
@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Changes the rate of a clock, and schedules wake-ups again by the new rate.
-    pub fn drift(&mut self, node: usize, ppm: i64) {
+    pub(crate) fn drift(&mut self, node: usize, ppm: i64) {
         context!(self).drift(node, ppm);
     }
 
@@ -94,7 +94,7 @@ impl World {
     }
 
     /// Gives a process the right settings from its next start on.
-    pub fn restore_settings(&mut self, node: usize) {
+    pub(crate) fn restore_settings(&mut self, node: usize) {
         self.machines.restore_settings(node);
     }
 
@@ -109,12 +109,12 @@ impl World {
     }
 
     /// Begins a graceful shutdown: a node transfers its leaderships and leaves the cluster.
-    pub fn retire(&mut self, node: usize) {
+    pub(crate) fn retire(&mut self, node: usize) {
         context!(self).retire(node);
     }
 
     /// Whether a node's process runs.
-    pub fn is_up(&self, node: usize) -> bool {
+    pub(crate) fn is_up(&self, node: usize) -> bool {
         self.machines.is_up(node)
     }
 }

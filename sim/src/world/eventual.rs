@@ -88,7 +88,7 @@ impl World {
         if batches > 0 && view.last.0 == last.0 + batches && !sweeps && !view.crdt.is_busy() {
             let now = engine.wall();
             let after = Shown::in_view(view.crdt.view(), Key { keyspace, name: &name }, now);
-            self.findings.eventual.ran(id, now, before, &after);
+            self.findings.eventual.ran(id, now, before, after.as_ref());
             self.counts.coverage.reach(Situation::CommandAsInRedis);
         }
     }
@@ -114,7 +114,7 @@ impl World {
     }
 
     /// The fewest filled replicas that running nodes have of an eventual partition.
-    pub fn fewest_copies(&self) -> Option<usize> {
+    pub(crate) fn fewest_copies(&self) -> Option<usize> {
         let copies = |id| {
             let views = (0..self.machines.nodes.len())
                 .filter_map(|node| self.machines.eventual_view(node, id));
@@ -139,7 +139,7 @@ impl World {
     }
 
     /// The eventual partitions have converged. Checks the state at which they did.
-    pub fn check_eventual(&mut self) {
+    pub(crate) fn check_eventual(&mut self) {
         for node in 0..self.machines.nodes.len() {
             if self.machines.nodes[node].abandoned {
                 context!(self).eventual_disk_lost(node);

@@ -76,7 +76,7 @@ use crate::world::undos::Undos;
 
 pub use crate::machines::counts::Counts;
 pub(crate) use crate::nemesis::action::{Action, LinkFault, NodeFault};
-pub use crate::workload::eventual::KEYSPACES as EVENTUAL_KEYSPACES;
+pub(crate) use crate::workload::eventual::KEYSPACES as EVENTUAL_KEYSPACES;
 pub(crate) use catch_up::Absence;
 pub use eventual::Stock;
 pub(crate) use full_disk::Remedy;

@@ -84,7 +84,7 @@ impl World {
     }
 
     /// Lets planned and triggered faults happen from now on.
-    pub fn let_faults_in(&mut self) {
+    pub(crate) fn let_faults_in(&mut self) {
         self.let_background_faults_in();
         self.nemesis.draws = true;
         self.machines.queue.push(self.machines.now + 1, SimEvent::Fault);
@@ -105,7 +105,7 @@ impl World {
     }
 
     /// Ends all faults: everywhere, or in a core with a majority while the rest stays broken.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         tell!(self, Party::Cluster, Kind::Harm, "heal");
         self.end_faults();
         self.nemesis.late_messages.end_late_messages();
@@ -278,7 +278,7 @@ impl World {
     }
 
     /// Why the healed core has not converged yet.
-    pub fn unsettled(&self) -> Option<String> {
+    pub(crate) fn unsettled(&self) -> Option<String> {
         for (number, client) in self.connections.clients.iter().enumerate() {
             if self.options.workload.clients > 0
                 && !client.listens

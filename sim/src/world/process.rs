@@ -155,7 +155,7 @@ impl World {
     }
 
     /// Starts a process with `--accept-loss`.
-    pub fn start_accepting_loss(&mut self, node: usize) {
+    pub(crate) fn start_accepting_loss(&mut self, node: usize) {
         self.machines.nodes[node].accepts_loss = true;
         self.start(node);
     }

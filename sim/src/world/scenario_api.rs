@@ -38,13 +38,13 @@ impl World {
     }
 
     /// Cuts the cluster into two sides that share only one node.
-    pub fn cut_bridge(&mut self, middle: usize) {
+    pub(crate) fn cut_bridge(&mut self, middle: usize) {
         let links = self.machines.bridge(middle);
         self.cut(links);
     }
 
     /// Lets links fail and recover repeatedly for some time.
-    pub fn flap(&mut self, links: Links, span: Time) {
+    pub(crate) fn flap(&mut self, links: Links, span: Time) {
         self.begin(Effect::Flap(links, true, self.machines.now + span), 200 * MS);
     }
 
@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Breaks the connection between two nodes.
-    pub fn break_connection(&mut self, a: usize, b: usize) {
+    pub(crate) fn break_connection(&mut self, a: usize, b: usize) {
         if a != b {
             self.machines.reset(a, b);
         }
@@ -73,12 +73,12 @@ impl World {
     }
 
     /// How all links behave.
-    pub fn network_settings(&mut self) -> &mut NetworkSettings {
+    pub(crate) fn network_settings(&mut self) -> &mut NetworkSettings {
         &mut self.machines.network.settings
     }
 
     /// Corrupts a key in the memory of a node.
-    pub fn corrupt_memory(&mut self, node: usize) {
+    pub(crate) fn corrupt_memory(&mut self, node: usize) {
         if self.machines.rings.newest().eventual_keyspaces().has(Keyspace(0)) {
             corrupt_record(node, &mut context!(self));
         } else {
@@ -87,31 +87,31 @@ impl World {
     }
 
     /// Moves a wall clock.
-    pub fn step_clock(&mut self, node: usize, milliseconds: i64) {
+    pub(crate) fn step_clock(&mut self, node: usize, milliseconds: i64) {
         self.machines.nodes[node].clock.step(milliseconds);
     }
 
     /// Freezes a wall clock, or lets it go on.
-    pub fn freeze_clock(&mut self, node: usize, frozen: bool) {
+    pub(crate) fn freeze_clock(&mut self, node: usize, frozen: bool) {
         let clock = &mut self.machines.nodes[node].clock;
         let now = self.machines.now;
         if frozen { clock.freeze(now) } else { clock.thaw(now) }
     }
 
     /// Copies the durable files of a node.
-    pub fn copy_disk(&mut self, node: usize) {
+    pub(crate) fn copy_disk(&mut self, node: usize) {
         self.machines.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
         self.effects.copied = Some(node);
         self.findings.disks.iter_mut().for_each(|disks| disks.copied(node));
     }
 
     /// Lets no sync of a node return for a while.
-    pub fn stall_disk(&mut self, node: usize, span: Time) {
+    pub(crate) fn stall_disk(&mut self, node: usize, span: Time) {
         self.machines.nodes[node].disk_faults.stalled_until = self.machines.now + span;
     }
 
     /// Fails the next sync of a node, or its next write for lack of space.
-    pub fn fail_disk(&mut self, node: usize, no_space: bool) {
+    pub(crate) fn fail_disk(&mut self, node: usize, no_space: bool) {
         let faults = &mut self.machines.nodes[node].disk_faults;
         if no_space { faults.fail_write = true } else { faults.fail_sync = true }
     }
@@ -140,7 +140,7 @@ impl World {
     }
 
     /// The state of another node in the view of a node.
-    pub fn opinion(&self, node: usize, other: usize) -> Option<Liveness> {
+    pub(crate) fn opinion(&self, node: usize, other: usize) -> Option<Liveness> {
         let machine = self.machines.nodes[node].gossip.machine.as_ref()?;
         let id = NodeId(other as u32 + 1);
         machine.members().find(|member| member.node == id).map(|member| member.liveness)

@@ -23,10 +23,7 @@ pub fn json(bytes: &[u8]) {
         (Err(_), Err(_)) => assert!(text.is_empty(), "an error leaves no output"),
     }
     if ours.is_ok() {
-        let mut layout = Layout::default();
-        layout.indent = b"\t";
-        layout.newline = b"\n";
-        layout.space = b" ";
+        let layout = Layout { indent: b"\t", newline: b"\n", space: b" " };
         let mut printed = Vec::new();
         layout.print(&text, &mut printed);
         assert_eq!(printed.len(), layout.printed_len(&text));

@@ -17,7 +17,6 @@ const REFLECTIVE: [&[u8]; 3] = [b"_G", b"load", b"loadstring"];
 
 /// A place at which a text calls a function of its host.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct HostCall<'a> {
     /// The name of the function in the host's table.
     pub function: &'a [u8],
@@ -27,7 +26,6 @@ pub struct HostCall<'a> {
 
 /// What an argument is in every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Argument<'a> {
     /// This string.
     Literal(&'a [u8]),

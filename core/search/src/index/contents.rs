@@ -15,7 +15,6 @@ const BYTES_A_STEP: usize = 4;
 
 /// One field of a hit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Content<'a> {
     /// Its name.
     pub name: &'a [u8],

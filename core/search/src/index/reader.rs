@@ -11,7 +11,6 @@ use crate::limits::STEPS_MAX;
 
 /// The time of a query.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Moment {
     /// Documents that end at or before this time are gone.
     pub settled: u64,
@@ -28,7 +27,6 @@ impl Moment {
 
 /// The size of an index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Counts {
     /// The documents that queries can find.
     pub documents: u64,
@@ -54,7 +52,6 @@ impl Counts {
 
 /// A document that no query finds.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Failure<'a> {
     /// The name of its key.
     pub key: &'a [u8],

@@ -46,7 +46,7 @@ impl Users {
 
     /// Whether anything but the password of the settings must be checked.
     #[inline]
-    pub fn restricted(&self) -> bool {
+    pub(crate) fn restricted(&self) -> bool {
         self.restricted
     }
 
@@ -57,7 +57,7 @@ impl Users {
     }
 
     /// The user of a connection before its first login.
-    pub fn default_account(&self) -> &Arc<Account> {
+    pub(crate) fn default_account(&self) -> &Arc<Account> {
         self.find(DEFAULT).expect("it is always there")
     }
 

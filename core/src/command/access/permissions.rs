@@ -247,7 +247,7 @@ impl Permissions {
     }
 
     /// The rules for commands, in order.
-    pub fn put_commands(&self, text: &mut Vec<u8>) {
+    pub(crate) fn put_commands(&self, text: &mut Vec<u8>) {
         put_words(text, self.commands.rules().map(|rule| rule.as_bytes().to_vec()));
     }
 
@@ -265,7 +265,7 @@ impl Permissions {
     }
 
     /// The rules for channels.
-    pub fn put_channels(&self, text: &mut Vec<u8>) {
+    pub(crate) fn put_channels(&self, text: &mut Vec<u8>) {
         put_words(text, self.channels.iter().map(|glob| [b"&", glob.as_slice()].concat()));
     }
 

@@ -141,12 +141,12 @@ impl User {
     }
 
     /// Further rights: each selector is enough by itself.
-    pub fn selectors(&self) -> &[Permissions] {
+    pub(crate) fn selectors(&self) -> &[Permissions] {
         &self.selectors
     }
 
     /// Whether it has all rights.
-    pub fn may_do_all(&self) -> bool {
+    pub(crate) fn may_do_all(&self) -> bool {
         self.root.is_all()
     }
 
@@ -184,7 +184,7 @@ impl User {
     }
 
     /// Whether some of its rules let it read a key.
-    pub fn may_read(&self, name: &[u8]) -> bool {
+    pub(crate) fn may_read(&self, name: &[u8]) -> bool {
         core::iter::once(&self.root).chain(&self.selectors).any(|it| it.may(name, true, false))
     }
 
@@ -205,7 +205,7 @@ impl User {
     }
 
     /// Whether it may keep all these subscriptions.
-    pub fn may_listen(&self, subscriptions: &ByChannel<u64>) -> bool {
+    pub(crate) fn may_listen(&self, subscriptions: &ByChannel<u64>) -> bool {
         let all = || core::iter::once(&self.root).chain(&self.selectors);
         ChannelKind::ALL.into_iter().all(|kind| {
             let mut names = subscriptions.of(kind).keys();

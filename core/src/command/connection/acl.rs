@@ -105,7 +105,7 @@ impl Refusals {
     }
 
     /// Notes a failed login as `user`.
-    pub fn note_login(&mut self, user: &[u8], by: &Connection, now: Now) {
+    pub(crate) fn note_login(&mut self, user: &[u8], by: &Connection, now: Now) {
         let object = b"AUTH".to_vec();
         let user = user[..user.len().min(MOST_OBJECT)].to_vec();
         self.note(Denial { reason: "auth", object, user }, 1, "toplevel", &line(by, now), now);
@@ -181,7 +181,7 @@ impl Refusals {
 }
 
 /// Replies with the reason of a refusal.
-pub fn put_denied(spec: &Spec, denied: Denied, user: &[u8], reply: &mut Reply<'_>) {
+pub(crate) fn put_denied(spec: &Spec, denied: Denied, user: &[u8], reply: &mut Reply<'_>) {
     match denied {
         Denied::Command => reply.error_bytes(&[
             b"NOPERM User ",

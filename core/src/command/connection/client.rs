@@ -64,7 +64,7 @@ pub struct KillFilter {
 }
 
 /// The answer of CLIENT KILL if no client has the address.
-pub const NO_SUCH_CLIENT: &str = "ERR No such client";
+pub(crate) const NO_SUCH_CLIENT: &str = "ERR No such client";
 const SYNTAX: &str = "ERR syntax error";
 
 /// A subcommand of CLIENT.
@@ -496,7 +496,7 @@ impl KillFilter {
     }
 
     /// Whether the answer is OK instead of a count.
-    pub fn by_address(&self) -> bool {
+    pub(crate) fn by_address(&self) -> bool {
         self.by_address
     }
 

@@ -185,7 +185,7 @@ impl Settings {
     }
 
     /// Sets the value that the server starts with, whether or not CONFIG SET may change it.
-    pub fn define(&mut self, name: &'static str, value: &str) {
+    pub(crate) fn define(&mut self, name: &'static str, value: &str) {
         if let Some(at) = find(name.as_bytes()) {
             self.put(at, value.to_string());
         } else {

@@ -77,7 +77,7 @@ const SUMMED_WITHIN: &[&str] =
     &["offset", "calls", "usec", "rejected_calls", "failed_calls", "count", "keys", "expires"];
 
 /// Merges the texts of all engines. The engine of the client comes first.
-pub fn merge_info(parts: &[&str]) -> String {
+pub(crate) fn merge_info(parts: &[&str]) -> String {
     let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
     let mut composed: BTreeMap<Line<'_>, Figures<'_>> = BTreeMap::new();
     for (name, value) in

@@ -34,9 +34,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 pub(crate) use acl::Denial;
-pub use acl::{Refusals, put_denied};
+pub use acl::Refusals;
+pub(crate) use acl::put_denied;
 pub use backup::{BackupCommand, Saves};
-pub use client::{KillFilter, ListFilter, NO_SUCH_CLIENT, put_list};
+pub(crate) use client::NO_SUCH_CLIENT;
+pub use client::{KillFilter, ListFilter, put_list};
 pub use cluster::{ClusterFacts, NodeAddress, NodeFacts};
 pub use config::{Changes, Settings};
 pub use described::Buffered;
@@ -44,11 +46,12 @@ pub use eventual::{EventualCounts, EventualFacts, EventualState};
 pub use facts::{
     ClientCounts, Facts, KeyspaceFacts, Measured, Process, ReplicaFacts, TrackingCounts,
 };
-pub use figures::merge_info;
+pub(crate) use figures::merge_info;
 pub(crate) use hello::WRONG_LOGIN;
 pub use hello::{Login, is_password, selected};
 pub(crate) use info::shows_keyspace;
-pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
+pub(crate) use multi::TOO_LONG;
+pub use multi::{MOST_BYTES, Other, Transaction};
 pub(crate) use role::{Role, merge_roles};
 pub use sentinel::SentinelFacts;
 pub(crate) use sentinel::is_of_sentinel;
@@ -62,8 +65,8 @@ use crate::command::access::{self, Account, Users};
 use crate::command::channels::{ByChannel, ChannelKind};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
+use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, STALE};
-use crate::command::spec::{Spec, flag};
 use crate::command::table::CommandId;
 use crate::ids::{Keyspace, PartitionId};
 use crate::outputs::Given;
@@ -75,7 +78,7 @@ use crate::time::{Instant, Now, Span};
 pub const VERSION: &str = "7.4.2";
 
 /// CLIENT REPLY decides which commands get an answer.
-pub const CLIENT_REPLY: CommandId = CommandId::named("client|reply");
+pub(crate) const CLIENT_REPLY: CommandId = CommandId::named("client|reply");
 
 /// The state of a client's connection.
 #[derive(Clone, Debug)]
@@ -227,7 +230,7 @@ pub enum Effect {
 
 impl Connection {
     /// Whether it gets notices of planned changes. They are push messages of RESP3.
-    pub fn wants_notices(&self) -> bool {
+    pub(crate) fn wants_notices(&self) -> bool {
         self.notices
             && self.proto == Proto::Resp3
             && (self.reads_notices || !self.withheld.risky_notices)
@@ -276,12 +279,12 @@ impl Connection {
 
     /// Whether the client may run more than the commands of a login.
     #[inline]
-    pub fn admitted(&self, users: &Users, password: Option<&[u8]>) -> bool {
+    pub(crate) fn admitted(&self, users: &Users, password: Option<&[u8]>) -> bool {
         self.authenticated || users.open(password)
     }
 
     /// Whether CLIENT PAUSE holds back its next command.
-    pub fn is_paused(&self, now: Instant) -> bool {
+    pub(crate) fn is_paused(&self, now: Instant) -> bool {
         now < self.paused_until
     }
 
@@ -308,7 +311,7 @@ impl Connection {
     }
 
     /// Whether it may get messages at any time, and so is never silent.
-    pub fn is_listening(&self) -> bool {
+    pub(crate) fn is_listening(&self) -> bool {
         self.is_monitor || self.is_subscriber()
     }
 
@@ -330,7 +333,7 @@ impl Connection {
     }
 
     /// Notes an unknown command. Returns whether the client gets the error.
-    pub fn begin_unknown(&mut self, now: Now) -> bool {
+    pub(crate) fn begin_unknown(&mut self, now: Now) -> bool {
         self.last_used = now.mono;
         self.end_caching();
         let answers = self.replies == Replies::On;
@@ -341,7 +344,7 @@ impl Connection {
     }
 
     /// Notes a command that may not run. Returns whether the client gets the error.
-    pub fn begin_refused(&mut self, spec: &'static Spec, now: Now) -> bool {
+    pub(crate) fn begin_refused(&mut self, spec: &'static Spec, now: Now) -> bool {
         self.last_command = spec.name;
         self.begin_unknown(now)
     }
@@ -372,18 +375,18 @@ impl Connection {
     }
 
     /// The number of its subscriptions of one kind.
-    pub fn subscribed(&self, kind: ChannelKind) -> usize {
+    pub(crate) fn subscribed(&self, kind: ChannelKind) -> usize {
         self.subscriptions.of(kind).len()
     }
 
     /// Whether it has subscribed to anything.
-    pub fn is_subscriber(&self) -> bool {
+    pub(crate) fn is_subscriber(&self) -> bool {
         ChannelKind::ALL.iter().any(|kind| self.subscribed(*kind) > 0)
     }
 
     /// Whether a subscriber may not use a command: in RESP2, answers and messages look the same.
     #[inline(always)]
-    pub fn bars_subscriber(&self, spec: &Spec) -> bool {
+    pub(crate) fn bars_subscriber(&self, spec: &Spec) -> bool {
         self.proto == Proto::Resp2
             && self.is_subscriber()
             && !matches!(spec.scope, Scope::Subscribe(_) | Scope::Unsubscribe(_))
@@ -411,22 +414,6 @@ impl Connection {
     }
 }
 
-/// Whether the client may run the command. If not, replies with the error.
-#[inline]
-pub fn permitted(
-    spec: &Spec,
-    connection: &Connection,
-    users: &Users,
-    password: Option<&[u8]>,
-    reply: &mut Reply<'_>,
-) -> bool {
-    let permitted = connection.admitted(users, password) || spec.has(flag::NO_AUTH);
-    if !permitted {
-        reply.error("NOAUTH Authentication required.");
-    }
-    permitted
-}
-
 /// The client that has sent a command, and the facts that the answer may need.
 #[derive(Debug)]
 pub struct Caller<'c, 'f> {
@@ -437,8 +424,8 @@ pub struct Caller<'c, 'f> {
 }
 
 /// Carries out a command whose scope is [`Connection`](crate::command::Scope::Connection). The
-/// number of arguments has been checked. [`permitted`] and [`Connection::begin`] come first.
-pub fn execute(
+/// number of arguments has been checked. The login and [`Connection::begin`] come first.
+pub(crate) fn execute(
     spec: &'static Spec,
     args: &Args<'_>,
     connection: &mut Connection,

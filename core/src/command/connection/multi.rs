@@ -24,7 +24,7 @@ const QUERY_BESIDE_WRITE: &str = "ERR FT.SEARCH is not allowed in a transaction 
 /// Bytes of a transaction, at most.
 pub const MOST_BYTES: usize = 64 << 20;
 /// The error for a transaction that is longer.
-pub const TOO_LONG: &str = "ERR a transaction has at most 64 MB";
+pub(crate) const TOO_LONG: &str = "ERR a transaction has at most 64 MB";
 
 /// The keys that a client watches, and the commands that it has sent after MULTI.
 #[derive(Clone, Debug, Default)]
@@ -205,7 +205,7 @@ impl Transaction {
     }
 
     /// Makes all its commands [`Transaction::others`], in their order.
-    pub fn spread_out(&mut self) {
+    pub(crate) fn spread_out(&mut self) {
         let mut others = core::mem::take(&mut self.others).into_iter().peekable();
         core::mem::take(&mut self.collected).each(|spec, _, args| {
             while let Some(other) = others.next_if(|other| other.place == self.others.len()) {
@@ -221,7 +221,7 @@ impl Transaction {
 
 impl Spec {
     /// Whether the command changes keys or the ring, or publishes. A pause of writes holds it.
-    pub fn replicates(&self) -> bool {
+    pub(crate) fn replicates(&self) -> bool {
         self.has(WRITE)
             || matches!(
                 self.scope,
@@ -239,7 +239,7 @@ impl Connection {
     }
 
     /// A command was refused: if it is part of a transaction, EXEC will do nothing.
-    pub fn fail_transaction(&mut self) {
+    pub(crate) fn fail_transaction(&mut self) {
         if let Some(transaction) = &mut self.transaction {
             transaction.failed |= transaction.open;
         }

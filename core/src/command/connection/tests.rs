@@ -4,6 +4,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::*;
+use crate::command::spec::flag;
 use crate::command::{Scope, resolve};
 use crate::ids::NodeId;
 use crate::resp::{ArgsBuffer, Items, Value, decode};
@@ -58,7 +59,7 @@ impl Client {
         if !self.connection.begin(spec, &args, now(5)) {
             reply = Reply::nowhere();
         }
-        if permitted(spec, &self.connection, &self.users, self.password, &mut reply) {
+        if self.connection.admitted(&self.users, self.password) || spec.has(flag::NO_AUTH) {
             assert_eq!(spec.scope, Scope::Connection, "{line}");
             let mut facts = Facts::new(NodeId(1), &self.settings, &self.users, &self.refusals);
             facts.password = self.password;
@@ -71,6 +72,8 @@ impl Client {
                 facts.login = Some(None);
                 self.effect = execute(spec, &args, connection, &facts, now(5), &mut reply);
             }
+        } else {
+            reply.error("NOAUTH Authentication required.");
         }
         if let Effect::SetConfig(changes) = &self.effect {
             self.settings.apply(changes);

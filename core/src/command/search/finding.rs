@@ -173,16 +173,17 @@ fn put_ranking(ranking: &Ranking<'_>, out: &mut Vec<u8>) {
 }
 
 fn take_ranking(mut reader: Reader<'_>) -> Result<Ranking<'_>, Malformed> {
-    let mut ranking = Ranking::default();
-    ranking.total = reader.u64()?;
+    let mut ranking = Ranking { total: reader.u64()?, ..Ranking::default() };
     let is_knn = reader.u8()? != 0;
     ranking.neighbours = is_knn.then_some(reader.u64()? as usize);
     while !reader.is_empty() {
-        let mut hit = Hit::default();
-        hit.key = reader.short()?;
-        hit.version = reader.u64()?;
-        hit.score = f64::from_bits(reader.u64()?);
-        hit.distance = f64::from_bits(reader.u64()?);
+        let mut hit = Hit {
+            key: reader.short()?,
+            version: reader.u64()?,
+            score: f64::from_bits(reader.u64()?),
+            distance: f64::from_bits(reader.u64()?),
+            ..Hit::default()
+        };
         if reader.u8()? != 0 {
             hit.sort_value = Some(Cow::Borrowed(reader.bytes()?));
         }

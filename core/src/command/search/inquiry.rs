@@ -417,12 +417,9 @@ impl Inquiry {
             let keys = hits.iter().map(|hit| hit.key);
             contents.extend(keys.zip(core::iter::from_fn(|| parts.next_encoded())));
         }
-        let mut ranking = Ranking::default();
-        ranking.total = total;
+        let mut ranking = Ranking { total, ..Ranking::default() };
         for ranked in page {
-            let mut hit = Hit::default();
-            hit.key = &ranked.key;
-            hit.score = ranked.score;
+            let hit = Hit { key: &ranked.key, score: ranked.score, ..Hit::default() };
             ranking.hits.push(hit);
         }
         self.reply_with_page(&ranking, request, &contents)

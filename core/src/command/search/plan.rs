@@ -160,9 +160,8 @@ pub(super) fn put_statistics(statistics: &Statistics, out: &mut Vec<u8>) {
 
 /// They last to the end.
 pub(super) fn take_statistics(mut reader: Reader<'_>) -> Result<Statistics, Malformed> {
-    let mut statistics = Statistics::default();
-    statistics.documents = reader.u64()?;
-    statistics.words = reader.u64()?;
+    let mut statistics =
+        Statistics { documents: reader.u64()?, words: reader.u64()?, ..Statistics::default() };
     while !reader.is_empty() {
         statistics.matches.push(reader.u64()?);
     }

@@ -54,7 +54,7 @@ impl KeySpec {
     }
 
     /// `count` keys in a row.
-    pub const fn several(first: u8, count: i8, access: u32) -> Self {
+    pub(crate) const fn several(first: u8, count: i8, access: u32) -> Self {
         Self::new(Places::Range { first, last: count - 1, step: 1 }, access)
     }
 

@@ -19,7 +19,6 @@ pub const MODULE_TYPES: &[ModuleType] = &[json::TYPE];
 
 /// A type of a module.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct ModuleType {
     /// The type in the store.
     pub value_type: Type,

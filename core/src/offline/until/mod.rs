@@ -89,7 +89,6 @@ impl Cut {
 
 /// The files do not reach the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OutOfReach {
     /// The partition with the shortest history.
     pub partition: PartitionId,

@@ -27,7 +27,6 @@ use crate::time::WallTime;
 
 /// The flush to undo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum WhichFlush {
     /// The last one that empties any of the wanted keyspaces.
     Last,
@@ -63,7 +62,6 @@ struct Log {
 
 /// A flush that the files can undo.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Undo {
     /// The Unix time at which it was logged.
     pub at: WallTime,
@@ -101,12 +99,10 @@ impl Rescue {
 
 /// Why the files cannot undo a flush.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NoUndo {
     /// They have no such flush.
     NotFound,
     /// They lack the keys that one partition had before it.
-    #[non_exhaustive]
     OutOfReach {
         /// The time of the flush.
         at: WallTime,

@@ -86,7 +86,8 @@ impl Node {
     }
 
     /// Deletes the replica and creates an empty one, in the same process.
-    pub fn recreate(&mut self) -> Sent {
+    #[cfg(test)]
+    pub(crate) fn recreate(&mut self) -> Sent {
         self.wipe();
         self.load()
     }

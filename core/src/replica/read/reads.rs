@@ -56,7 +56,6 @@ impl Position {
 
 /// The rounds of messages by which a leader without a lease confirms reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rounds {
     /// Counts the reads that have needed a round.
     pub asked: u64,

@@ -18,7 +18,6 @@ pub(super) const MOST_NODES: usize = NodeId::MOST.0 as usize;
 
 /// What a node has read from its directory or decided for it, and the timing of its links.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Claim {
     /// See [`Greeting::instance`].
     pub instance: u64,
@@ -38,7 +37,6 @@ pub struct Claim {
 
 /// The present state of a node.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Facts {
     /// The time since its start.
     pub now: Instant,

@@ -42,7 +42,6 @@ const RESERVED_FOR: Span = Span::millis(10_000);
 
 /// What the driver has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// Ask a question, and pass its answer to [`Vetting::answered`].
     Ask(Question),

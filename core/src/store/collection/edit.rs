@@ -95,7 +95,7 @@ impl<'c> Edit<'c> {
     }
 
     /// The same, if `wanted` returns true for the old item with that name.
-    pub fn put_if(&mut self, item: &[u8], wanted: impl FnOnce(Option<&[u8]>) -> bool) {
+    pub(crate) fn put_if(&mut self, item: &[u8], wanted: impl FnOnce(Option<&[u8]>) -> bool) {
         let kind = self.collection.kind;
         debug_assert!(is_item(kind, item), "an item has the form of its kind");
         if self.names.is_some() {
@@ -182,7 +182,7 @@ impl<'c> Edit<'c> {
     }
 
     /// Inserts an element into a list. Those from `rank` on move up.
-    pub fn insert_at(&mut self, rank: usize, item: &[u8]) {
+    pub(crate) fn insert_at(&mut self, rank: usize, item: &[u8]) {
         self.before_change(|undo, items| undo.note_splice(items, rank..rank, 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form
@@ -195,7 +195,7 @@ impl<'c> Edit<'c> {
     }
 
     /// Replaces an element of a list.
-    pub fn replace_at(&mut self, rank: usize, item: &[u8]) {
+    pub(crate) fn replace_at(&mut self, rank: usize, item: &[u8]) {
         self.before_change(|undo, items| undo.note_splice(items, rank..rank + 1, 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form {
@@ -222,7 +222,7 @@ impl<'c> Edit<'c> {
     }
 
     /// Removes a range of elements of a list, a sorted set or a stream.
-    pub fn remove_at(&mut self, ranks: Range<usize>) {
+    pub(crate) fn remove_at(&mut self, ranks: Range<usize>) {
         self.before_change(|undo, all| ranks.is_empty() || undo.note_splice(all, ranks.clone(), 0));
         self.changed |= !ranks.is_empty();
         if let Some(names) = &mut self.names {
@@ -258,7 +258,7 @@ impl<'c> Edit<'c> {
     }
 
     /// Removes elements of a list, by their ranks in rising order.
-    pub fn remove_each(&mut self, ranks: &[usize]) {
+    pub(crate) fn remove_each(&mut self, ranks: &[usize]) {
         self.end_undo();
         self.changed |= !ranks.is_empty();
         match &mut self.collection.form {

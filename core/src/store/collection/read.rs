@@ -194,7 +194,7 @@ impl<'a> Items<'a> {
     }
 
     /// The number of items of a sorted set that come before this score and member.
-    pub fn rank_of(self, order: u64, name: &[u8]) -> usize {
+    pub(crate) fn rank_of(self, order: u64, name: &[u8]) -> usize {
         match self.form {
             Form::Packed(bytes) => {
                 let orders = packed::fields(bytes)
@@ -272,14 +272,6 @@ impl<'a> Items<'a> {
         sorted.into_iter().chain(of_medium.into_iter().flatten()).chain(walk.into_iter().flatten())
     }
 
-    /// Whether some fields of a hash may end. Quick for large hashes.
-    pub fn may_end(self) -> bool {
-        match self.form {
-            Form::Packed(_) => true,
-            Form::Large(large) => large.deadline(0).is_some(),
-        }
-    }
-
     /// When the first field of a hash ends, if any does.
     #[inline(always)]
     pub(in crate::store) fn first_deadline(self) -> Option<WallTime> {
@@ -303,7 +295,7 @@ impl<'a> Items<'a> {
     }
 
     /// The number of fields of a hash that have ended at this time.
-    pub fn len_ended(self, now: WallTime) -> usize {
+    pub(crate) fn len_ended(self, now: WallTime) -> usize {
         match self.form {
             Form::Packed(bytes) => deadlines(bytes).flatten().filter(|at| *at <= now).count(),
             Form::Large(Large::Integers(_) | Large::Medium(_)) => 0,

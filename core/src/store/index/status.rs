@@ -11,7 +11,6 @@ use crate::store::index::{INDEXED_KEYSPACE, SearchIndex};
 
 /// Whether an index answers queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum IndexState {
     /// It does.
     Ready,
@@ -34,7 +33,6 @@ impl IndexState {
 
 /// One search index of one replica.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct IndexStatus<'s> {
     /// Its name.
     pub name: &'s [u8],

@@ -18,11 +18,11 @@ const SHAPE_LASTS: u64 = (1 << 12) - 1;
 
 /// A stream that a command may change.
 #[derive(Debug)]
-pub struct StreamEdit<'e, 'c>(&'e mut Edit<'c>);
+pub(crate) struct StreamEdit<'e, 'c>(&'e mut Edit<'c>);
 
 impl<'e, 'c> StreamEdit<'e, 'c> {
     /// Begins to change a collection of the kind stream. An empty one becomes an empty stream.
-    pub fn new(records: &'e mut Edit<'c>) -> Self {
+    pub(crate) fn new(records: &'e mut Edit<'c>) -> Self {
         if records.items().is_empty() {
             records.put(&Record::of_head(StreamHead::default()));
         }
@@ -30,19 +30,23 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// The stream.
-    pub fn stream(&self) -> Stream<'_> {
+    pub(crate) fn stream(&self) -> Stream<'_> {
         Stream::of(self.0.items())
     }
 
     /// Changes the head.
-    pub fn change_head(&mut self, change: impl FnOnce(&mut StreamHead)) {
+    pub(crate) fn change_head(&mut self, change: impl FnOnce(&mut StreamHead)) {
         let mut head = self.stream().head();
         change(&mut head);
         self.0.put(&Record::of_head(head));
     }
 
     /// Adds an entry of fields with their values. Its id must be above the last id of the head.
-    pub fn add<'w>(&mut self, id: StreamId, pairs: impl Iterator<Item = [&'w [u8]; 2]> + Clone) {
+    pub(crate) fn add<'w>(
+        &mut self,
+        id: StreamId,
+        pairs: impl Iterator<Item = [&'w [u8]; 2]> + Clone,
+    ) {
         self.change_head(|head| {
             assert!(id > head.last_id, "the ids of a stream rise");
             head.last_id = id;
@@ -53,7 +57,7 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Removes an entry, as XDEL does. Returns whether it existed.
-    pub fn remove(&mut self, id: StreamId) -> bool {
+    pub(crate) fn remove(&mut self, id: StreamId) -> bool {
         let existed = self.trim_one(id);
         if existed {
             self.change_head(|head| head.max_deleted_id = head.max_deleted_id.max(id));
@@ -67,7 +71,7 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Removes the first `count` entries.
-    pub fn trim(&mut self, count: usize) {
+    pub(crate) fn trim(&mut self, count: usize) {
         if count > 0 {
             let start = self.stream().start();
             self.0.remove_at(start..start + count);
@@ -75,7 +79,7 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Adds a group. No other one may have its name.
-    pub fn add_group(
+    pub(crate) fn add_group(
         &mut self,
         name: &[u8],
         last_id: StreamId,
@@ -87,18 +91,23 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Stores the changes of the group with this name.
-    pub fn set_group(&mut self, name: &[u8], group: ConsumerGroup) {
+    pub(crate) fn set_group(&mut self, name: &[u8], group: ConsumerGroup) {
         self.0.put(&Record::of_group(name, group));
     }
 
     /// Removes the group with this name, with its consumers and pending entries.
-    pub fn remove_group(&mut self, name: &[u8], group: ConsumerGroup) {
+    pub(crate) fn remove_group(&mut self, name: &[u8], group: ConsumerGroup) {
         self.0.remove_at(self.stream().within(group));
         self.0.remove(&Record::new().byte(GROUP).name(name));
     }
 
     /// Adds a consumer to a group. No other one of the group may have its name.
-    pub fn add_consumer(&mut self, group: ConsumerGroup, name: &[u8], now: WallTime) -> Consumer {
+    pub(crate) fn add_consumer(
+        &mut self,
+        group: ConsumerGroup,
+        name: &[u8],
+        now: WallTime,
+    ) -> Consumer {
         let group = group.number;
         let number = self.next_number();
         let consumer = Consumer { group, number, seen_at: now, active_at: None };
@@ -108,12 +117,12 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Stores the changes of the consumer with this name.
-    pub fn set_consumer(&mut self, name: &[u8], consumer: Consumer) {
+    pub(crate) fn set_consumer(&mut self, name: &[u8], consumer: Consumer) {
         self.0.put(&Record::of_consumer(name, consumer));
     }
 
     /// Removes the consumer with this name, and its pending entries.
-    pub fn remove_consumer(&mut self, name: &[u8], consumer: Consumer) {
+    pub(crate) fn remove_consumer(&mut self, name: &[u8], consumer: Consumer) {
         let Consumer { group, number, .. } = consumer;
         let owned = || Record::within(group, OWNED).number(number);
         let ranks = self.stream().with_ids(owned, StreamId::MIN, StreamId::MAX);
@@ -127,7 +136,7 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Makes an id pending for a consumer. Another consumer of its group loses it.
-    pub fn assign(
+    pub(crate) fn assign(
         &mut self,
         consumer: Consumer,
         id: StreamId,
@@ -155,7 +164,7 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
     }
 
     /// Ends the pending state of an id in a group. Returns whether it was pending.
-    pub fn acknowledge(&mut self, group: ConsumerGroup, id: StreamId) -> bool {
+    pub(crate) fn acknowledge(&mut self, group: ConsumerGroup, id: StreamId) -> bool {
         let Some(pending) = self.stream().pending_at(group, id) else { return false };
         self.0.remove(&Record::within(group.number, OWNED).number(pending.owner).id(id));
         self.0.remove(&Record::within(group.number, PENDING).id(id))

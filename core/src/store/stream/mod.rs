@@ -26,7 +26,7 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use edit::StreamEdit;
+pub(crate) use edit::StreamEdit;
 pub use id::StreamId;
 pub(crate) use parts::RecordReader;
 pub use read::{Stream, StreamEntry};

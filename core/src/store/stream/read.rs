@@ -60,7 +60,7 @@ impl<'a> Stream<'a> {
     }
 
     /// The id of the first entry.
-    pub fn first_id(self) -> Option<StreamId> {
+    pub(crate) fn first_id(self) -> Option<StreamId> {
         self.0.at(self.start()).and_then(record::entry).map(|(id, ..)| id)
     }
 
@@ -70,7 +70,7 @@ impl<'a> Stream<'a> {
     }
 
     /// The ranks of the entries from one id up to another, both included.
-    pub fn ranks(self, first: StreamId, last: StreamId) -> Range<usize> {
+    pub(crate) fn ranks(self, first: StreamId, last: StreamId) -> Range<usize> {
         let start = self.start();
         let rank = |id| self.0.rank_by_name(&Record::new().id(id));
         let from = if first == StreamId::MIN { start } else { rank(first) };
@@ -79,7 +79,7 @@ impl<'a> Stream<'a> {
     }
 
     /// The ranks of the entries behind an id.
-    pub fn ranks_after(self, id: StreamId) -> Range<usize> {
+    pub(crate) fn ranks_after(self, id: StreamId) -> Range<usize> {
         id.next().map_or(0..0, |next| self.ranks(next, StreamId::MAX))
     }
 
@@ -165,7 +165,7 @@ impl<'a> Stream<'a> {
     }
 
     /// The pending entry of a group with an id.
-    pub fn pending_at(self, group: ConsumerGroup, id: StreamId) -> Option<Pending> {
+    pub(crate) fn pending_at(self, group: ConsumerGroup, id: StreamId) -> Option<Pending> {
         self.pending_in(group.number, id)
     }
 

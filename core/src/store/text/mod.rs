@@ -98,7 +98,7 @@ impl<'a> Text<'a> {
     }
 
     /// The string as blocks. Existing blocks are shared, not copied.
-    pub fn to_blocks(self) -> Blocks {
+    pub(crate) fn to_blocks(self) -> Blocks {
         match self {
             Self::Whole(bytes) => {
                 let mut blocks = Blocks::default();

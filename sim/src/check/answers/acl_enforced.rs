@@ -15,11 +15,11 @@ use driftless_core::store::Store;
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "AclEnforced";
+pub(crate) const NAME: &str = "AclEnforced";
 
 /// The permissions of each user, by the digest of all users.
 #[derive(Debug, Default)]
-pub struct AclEnforced {
+pub(crate) struct AclEnforced {
     users: BTreeMap<u128, BTreeMap<Vec<u8>, Permissions>>,
 }
 
@@ -32,20 +32,20 @@ struct Permissions {
 
 /// A command that was carried out.
 #[derive(Clone, Copy, Debug)]
-pub struct CarriedOut<'a> {
+pub(crate) struct CarriedOut<'a> {
     /// The client.
-    pub client: u32,
+    pub(crate) client: u32,
     /// The user that it is logged in as.
-    pub user: &'a str,
+    pub(crate) user: &'a str,
     /// Whether the command may change keys.
-    pub writes: bool,
+    pub(crate) writes: bool,
     /// Digest of the users in force at its node since before it was sent.
-    pub digest: u128,
+    pub(crate) digest: u128,
 }
 
 impl AclEnforced {
     /// Records the users that a replica holds.
-    pub fn observed(&mut self, digest: u128, store: &Store) {
+    pub(crate) fn observed(&mut self, digest: u128, store: &Store) {
         self.users.entry(digest).or_insert_with(|| {
             let users = kept_users(store).into_iter();
             users.map(|(name, rules)| (name, permissions(&rules))).collect()
@@ -53,12 +53,12 @@ impl AclEnforced {
     }
 
     /// Whether a user is in the set with this digest; `None` if the set is unknown.
-    pub fn has(&self, digest: u128, user: &str) -> Option<bool> {
+    pub(crate) fn has(&self, digest: u128, user: &str) -> Option<bool> {
         Some(self.users.get(&digest)?.contains_key(user.as_bytes()))
     }
 
     /// Checks a command that was carried out.
-    pub fn carried_out(&self, command: &CarriedOut<'_>, found: &mut Violations) {
+    pub(crate) fn carried_out(&self, command: &CarriedOut<'_>, found: &mut Violations) {
         let Some(users) = self.users.get(&command.digest) else { return };
         let permissions = users.get(command.user.as_bytes()).copied().unwrap_or_default();
         if if command.writes { permissions.writes } else { permissions.reads } {

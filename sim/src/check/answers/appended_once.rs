@@ -19,10 +19,10 @@ use crate::check::losses::Losses;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "AppendedOnce";
+pub(crate) const NAME: &str = "AppendedOnce";
 
 /// The keys of the journals.
-pub const JOURNALS: [&str; 2] = ["journal:a", "journal:b"];
+pub(crate) const JOURNALS: [&str; 2] = ["journal:a", "journal:b"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
@@ -48,7 +48,7 @@ struct Command {
 
 /// All commands on journals.
 #[derive(Debug, Default)]
-pub struct AppendedOnce {
+pub(crate) struct AppendedOnce {
     commands: Vec<Command>,
     connections: BTreeMap<usize, u32>,
     /// The longest list that was read, by its first write.
@@ -57,12 +57,12 @@ pub struct AppendedOnce {
 
 impl AppendedOnce {
     /// The number of the next command.
-    pub fn next_number(&self) -> usize {
+    pub(crate) fn next_number(&self) -> usize {
         self.commands.len()
     }
 
     /// A client sends a write that appends its number `elements` times.
-    pub fn appends(&mut self, at: Moment, client: usize, journal: usize, elements: usize) {
+    pub(crate) fn appends(&mut self, at: Moment, client: usize, journal: usize, elements: usize) {
         let connection = (client, self.connections.get(&client).copied().unwrap_or(0));
         let outcome = Outcome::Unknown;
         let command = Command { journal, connection, sent: at, stale: None, elements, outcome };
@@ -70,18 +70,18 @@ impl AppendedOnce {
     }
 
     /// A client sends a read of a whole journal.
-    pub fn reads(&mut self, at: Moment, client: usize, journal: usize, stale: Option<Span>) {
+    pub(crate) fn reads(&mut self, at: Moment, client: usize, journal: usize, stale: Option<Span>) {
         self.appends(at, client, journal, 0);
         self.commands.last_mut().expect("it was just added").stale = stale;
     }
 
     /// A connection has ended.
-    pub fn gone(&mut self, client: usize) {
+    pub(crate) fn gone(&mut self, client: usize) {
         *self.connections.entry(client).or_default() += 1;
     }
 
     /// An answer leaves a node. `Err` says what is wrong.
-    pub fn answered(
+    pub(crate) fn answered(
         &mut self,
         at: Moment,
         number: usize,

@@ -6,6 +6,6 @@
 //! hide a forgotten message or wake-up.
 
 /// The name in violations.
-pub const AS_DOCUMENTED: &str = "AsDocumented";
+pub(crate) const AS_DOCUMENTED: &str = "AsDocumented";
 /// The name in violations.
-pub const PROMPT: &str = "Prompt";
+pub(crate) const PROMPT: &str = "Prompt";

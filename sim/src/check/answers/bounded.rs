@@ -8,10 +8,10 @@
 use driftless_core::resp::{Value, decode};
 
 /// The name in violations.
-pub const NAME: &str = "Bounded";
+pub(crate) const NAME: &str = "Bounded";
 
 /// What is wrong with the answer to LRANGE, SMEMBERS or ZRANGE, if a turn has read it by itself.
-pub fn judge(answer: &[u8], steps: usize) -> Option<String> {
+pub(crate) fn judge(answer: &[u8], steps: usize) -> Option<String> {
     let Ok(Some((Value::Array(items), _))) = decode(answer) else { return None };
     let count = items.count();
     (count > steps).then(|| format!("a turn answers with {count} items, and {steps} are allowed"))

@@ -8,7 +8,7 @@
 //! Finds: `NewsOvertakesAnswer`, `SilentFeedTrusted`, `NewTtlNotInvalidated`.
 
 /// The name in violations.
-pub const NAME: &str = "CacheIsFresh";
+pub(crate) const NAME: &str = "CacheIsFresh";
 
 /// The promised second, and room for slow clocks and turns, in nanoseconds.
-pub const TOLD_WITHIN: u64 = 1_500_000_000;
+pub(crate) const TOLD_WITHIN: u64 = 1_500_000_000;

@@ -12,10 +12,10 @@ use driftless_core::resp::{Value, decode};
 use driftless_core::store::StreamId;
 
 /// The name in violations.
-pub const NAME: &str = "Delivered";
+pub(crate) const NAME: &str = "Delivered";
 
 /// The key of the stream.
-pub const STREAM: &str = "{s}jobs";
+pub(crate) const STREAM: &str = "{s}jobs";
 
 /// What a command asks for.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ pub struct Delivered {
 
 impl Delivered {
     /// A client sends a command. Returns its number, if it concerns the stream.
-    pub fn sent(&mut self, words: &[&str]) -> Option<usize> {
+    pub(crate) fn sent(&mut self, words: &[&str]) -> Option<usize> {
         let request = match *words {
             ["XGROUP", "CREATE", STREAM, ..] => Request::CreateGroup,
             ["XADD", STREAM, _, _, value] => Request::Add(value.into(), self.last_id()),
@@ -70,7 +70,7 @@ impl Delivered {
     }
 
     /// The answer to a command leaves a node. `Err` says what is wrong.
-    pub fn answered(&mut self, number: usize, answer: &[u8]) -> Result<(), String> {
+    pub(crate) fn answered(&mut self, number: usize, answer: &[u8]) -> Result<(), String> {
         let (answer, _) = decode(answer).ok().flatten().ok_or("an answer is malformed")?;
         match (self.requests[number].clone(), answer) {
             (_, Value::Error(text)) if text.starts_with(b"BUSYGROUP") => self.has_group = true,
@@ -149,7 +149,7 @@ impl Delivered {
     }
 
     /// Whether the group is known to exist.
-    pub fn has_group(&self) -> bool {
+    pub(crate) fn has_group(&self) -> bool {
         self.has_group
     }
 
@@ -159,7 +159,7 @@ impl Delivered {
     }
 
     /// The greatest id that any answer has named.
-    pub fn last_id(&self) -> StreamId {
+    pub(crate) fn last_id(&self) -> StreamId {
         self.entries.last_key_value().map_or(StreamId::MIN, |(id, _)| *id)
     }
 

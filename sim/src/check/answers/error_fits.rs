@@ -9,7 +9,7 @@
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "ErrorFits";
+pub(crate) const NAME: &str = "ErrorFits";
 /// The name in reports of a reply that a client cannot parse or follow.
 pub(crate) const PROTOCOL: &str = "Protocol";
 /// The refusal that comes at once, when earlier commands have waited for the patience.
@@ -17,23 +17,23 @@ const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without
 
 /// What the simulator knows about a command that has failed.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Causes {
+pub(crate) struct Causes {
     /// It has waited as long as a command waits for a leader.
-    pub has_waited: bool,
+    pub(crate) has_waited: bool,
     /// Nodes have limits of memory or disk.
-    pub may_be_full: bool,
+    pub(crate) may_be_full: bool,
     /// Its level is `all`.
-    pub wants_all: bool,
+    pub(crate) wants_all: bool,
     /// Its client uses cluster mode.
-    pub in_cluster_mode: bool,
+    pub(crate) in_cluster_mode: bool,
     /// The cluster has users.
-    pub has_users: bool,
+    pub(crate) has_users: bool,
     /// It is PUBLISH.
-    pub publishes: bool,
+    pub(crate) publishes: bool,
     /// The cluster has had several partitions, or the command has several writes.
-    pub is_split: bool,
+    pub(crate) is_split: bool,
     /// Its arguments and the types of its keys are right.
-    pub is_faultless: bool,
+    pub(crate) is_faultless: bool,
 }
 
 /// What the simulator has seen while a command waited.
@@ -208,7 +208,7 @@ pub(crate) fn judge_transient(error: &[u8], is_seen: impl Fn(Seen) -> bool) -> O
 }
 
 /// Checks an error, with its leading `-`. Returns what is wrong, if anything.
-pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
+pub(crate) fn judge(error: &[u8], causes: Causes) -> Option<String> {
     let error = String::from_utf8_lossy(error[1..].trim_ascii_end());
     let (fits, lack) = match error.split(' ').next().unwrap_or_default() {
         "TRYAGAIN" | "LOADING" | "EXECABORT" => return None,

@@ -12,7 +12,7 @@ use crate::check::cluster_view::Violations;
 use crate::check::losses::Eviction;
 
 /// The name in violations.
-pub const NAME: &str = "EvictsByPolicy";
+pub(crate) const NAME: &str = "EvictsByPolicy";
 
 /// Checks an eviction that has entered the log of a replica with this store.
 pub fn check(eviction: &Eviction, policy: Policy, store: &Store, found: &mut Violations) {

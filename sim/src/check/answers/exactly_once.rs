@@ -14,7 +14,7 @@ use crate::check::history::{self, History, KeyId, Kind, OperationId, Reply};
 use crate::check::reply_matches_commit::{LogPosition, ReplyMatchesCommit};
 
 /// The name in violations.
-pub const NAME: &str = "ExactlyOnce";
+pub(crate) const NAME: &str = "ExactlyOnce";
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Counter {
@@ -26,13 +26,13 @@ struct Counter {
 
 /// The sum of increments of each key.
 #[derive(Debug, Default)]
-pub struct ExactlyOnce {
+pub(crate) struct ExactlyOnce {
     counters: Vec<Counter>,
 }
 
 impl ExactlyOnce {
     /// A client sends an operation.
-    pub fn invoked(&mut self, id: OperationId, history: &History) {
+    pub(crate) fn invoked(&mut self, id: OperationId, history: &History) {
         let operation = history.operation(id);
         let counter = self.counter_mut(operation.key);
         match operation.kind {
@@ -45,7 +45,7 @@ impl ExactlyOnce {
     }
 
     /// An operation has been answered, and the history has the answer.
-    pub fn completed(
+    pub(crate) fn completed(
         &mut self,
         id: OperationId,
         history: &History,

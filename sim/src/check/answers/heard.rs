@@ -13,7 +13,7 @@ use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "Heard";
+pub(crate) const NAME: &str = "Heard";
 /// The name of the checker that compares keyspace notifications with the model.
 pub(crate) const NOTIFIED: &str = "Notified";
 
@@ -78,7 +78,7 @@ struct Leadership {
 
 /// All messages and subscriptions of a run.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub(crate) struct Heard {
     messages: Vec<Sent>,
     subscriptions: Vec<Subscription>,
     leaderships: Vec<Leadership>,
@@ -88,7 +88,7 @@ pub struct Heard {
 
 impl Heard {
     /// A client publishes a message. Returns its number.
-    pub fn published(
+    pub(crate) fn published(
         &mut self,
         at: Moment,
         channel: &'static str,
@@ -133,7 +133,7 @@ impl Heard {
     }
 
     /// New partitions have replaced the old ones.
-    pub fn resharded(&mut self) {
+    pub(crate) fn resharded(&mut self) {
         self.messages
             .iter_mut()
             .filter(|it| it.answered.is_none())
@@ -141,23 +141,23 @@ impl Heard {
     }
 
     /// The number of the next message.
-    pub fn next_number(&self) -> usize {
+    pub(crate) fn next_number(&self) -> usize {
         self.messages.len()
     }
 
     /// PUBLISH was answered with a number of clients.
-    pub fn answered(&mut self, at: Moment, number: usize) {
+    pub(crate) fn answered(&mut self, at: Moment, number: usize) {
         self.messages[number].answered = Some(at);
     }
 
     /// Whether a client has subscribed, or has asked for it.
-    pub fn has_subscribed(&self, client: usize, name: &str) -> bool {
+    pub(crate) fn has_subscribed(&self, client: usize, name: &str) -> bool {
         let open = |one: &&Subscription| one.state == State::Open;
         self.subscriptions.iter().filter(open).any(|one| one.client == client && one.name == name)
     }
 
     /// A client sends SUBSCRIBE.
-    pub fn subscribes(&mut self, client: usize, name: &'static str) {
+    pub(crate) fn subscribes(&mut self, client: usize, name: &'static str) {
         let told = None;
         let state = State::Open;
         let heard = Vec::new();
@@ -165,14 +165,14 @@ impl Heard {
     }
 
     /// A client sends UNSUBSCRIBE.
-    pub fn unsubscribes(&mut self, client: usize, name: &str) {
+    pub(crate) fn unsubscribes(&mut self, client: usize, name: &str) {
         if let Some(found) = self.latest(client, name) {
             found.state = State::Leaving;
         }
     }
 
     /// SUBSCRIBE or UNSUBSCRIBE was answered.
-    pub fn confirmed(&mut self, at: Moment, client: usize, name: &str, subscribed: bool) {
+    pub(crate) fn confirmed(&mut self, at: Moment, client: usize, name: &str, subscribed: bool) {
         if let Some(found) = self.latest(client, name) {
             if subscribed {
                 found.told = Some(at);
@@ -183,7 +183,7 @@ impl Heard {
     }
 
     /// The connection of a client has ended.
-    pub fn gone(&mut self, client: usize) {
+    pub(crate) fn gone(&mut self, client: usize) {
         let own = self.subscriptions.iter_mut().filter(|one| one.client == client);
         own.for_each(|one| one.state = State::Over);
     }
@@ -194,7 +194,12 @@ impl Heard {
     }
 
     /// A message reaches a client. `Err` says what is wrong.
-    pub fn arrives(&mut self, client: usize, name: &str, number: usize) -> Result<(), String> {
+    pub(crate) fn arrives(
+        &mut self,
+        client: usize,
+        name: &str,
+        number: usize,
+    ) -> Result<(), String> {
         let Sent { channel, partition, is_void, .. } =
             *self.messages.get(number).ok_or("a message that was never sent")?;
         let of = |one: &Subscription| one.client == client && one.name == name;
@@ -227,25 +232,25 @@ impl Heard {
     }
 
     /// A node leads a partition from now on.
-    pub fn leads(&mut self, at: Moment, partition: PartitionId, node: usize) {
+    pub(crate) fn leads(&mut self, at: Moment, partition: PartitionId, node: usize) {
         let until = None;
         let crashed = false;
         self.leaderships.push(Leadership { partition, node, from: at, until, crashed });
     }
 
     /// Whether a node has ever led any partition.
-    pub fn has_led(&self, node: usize) -> bool {
+    pub(crate) fn has_led(&self, node: usize) -> bool {
         self.leaderships.iter().any(|one| one.node == node)
     }
 
     /// A node no longer leads a partition.
-    pub fn stepped_down(&mut self, at: Moment, partition: PartitionId, node: usize) {
+    pub(crate) fn stepped_down(&mut self, at: Moment, partition: PartitionId, node: usize) {
         let led = self.leaderships.iter_mut().filter(|one| one.partition == partition);
         led.filter(|one| one.node == node).for_each(|one| _ = one.until.get_or_insert(at));
     }
 
     /// A node has crashed, or is lost.
-    pub fn crashed(&mut self, at: Moment, node: usize) {
+    pub(crate) fn crashed(&mut self, at: Moment, node: usize) {
         for one in self.leaderships.iter_mut().filter(|one| one.node == node) {
             one.until.get_or_insert(at);
             one.crashed = true;
@@ -264,7 +269,7 @@ impl Heard {
     }
 
     /// At the end of a run: a message that a subscriber should have, and does not.
-    pub fn missing(&self) -> Option<String> {
+    pub(crate) fn missing(&self) -> Option<String> {
         let open = self.subscriptions.iter().filter(|one| one.state == State::Open);
         for subscription in open {
             let Some(told) = subscription.told else { continue };

@@ -27,7 +27,7 @@ use crate::excuse::Excuse;
 use crate::rare::Rare;
 
 /// The name in violations.
-pub const NAME: &str = "Linearizable";
+pub(crate) const NAME: &str = "Linearizable";
 
 /// The newest write of a key that some client knows of. Later reads may not return an older one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl KeyState {
 
 /// The state of all keys.
 #[derive(Debug, Default)]
-pub struct Linearizable {
+pub(crate) struct Linearizable {
     keys: Vec<KeyState>,
     /// By operation: the floor when it was sent.
     floors: Vec<Option<Floor>>,
@@ -88,7 +88,7 @@ pub struct Linearizable {
 
 impl Linearizable {
     /// A client sends an operation.
-    pub fn invoked(&mut self, id: OperationId, history: &History) {
+    pub(crate) fn invoked(&mut self, id: OperationId, history: &History) {
         let operation = history.operation(id);
         let key = self.key_mut(operation.key);
         match operation.kind {
@@ -127,7 +127,7 @@ impl Linearizable {
     }
 
     /// Forgets the writes of a partition from an index on, because a power cut has taken them.
-    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+    pub(crate) fn forget(&mut self, partition: PartitionId, from: Index) {
         let stays = |it: &Floor| it.order.partition != partition || it.order.index < from;
         for key in &mut self.keys {
             key.floors.retain(|(_, floor)| stays(floor));
@@ -137,12 +137,12 @@ impl Linearizable {
     }
 
     /// Whether a key has ever had a time to live.
-    pub fn expiring(&self, key: KeyId) -> bool {
+    pub(crate) fn expiring(&self, key: KeyId) -> bool {
         self.keys.get(key.0 as usize).is_some_and(|state| state.expiring)
     }
 
     /// An operation has been answered, and the history has the answer.
-    pub fn completed(
+    pub(crate) fn completed(
         &mut self,
         id: OperationId,
         history: &History,

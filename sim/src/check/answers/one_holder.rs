@@ -10,7 +10,7 @@ use crate::excuse::Excuse;
 use crate::queue::Time;
 
 /// The name in violations.
-pub const NAME: &str = "OneHolder";
+pub(crate) const NAME: &str = "OneHolder";
 
 /// One request for a lock. Its number is the token that frees the lock.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ struct Request {
 
 /// All requests of a run.
 #[derive(Debug, Default)]
-pub struct OneHolder {
+pub(crate) struct OneHolder {
     requests: Vec<Request>,
     /// The numbers of the granted ones that may still hold their locks.
     granted: Vec<usize>,
@@ -32,13 +32,13 @@ pub struct OneHolder {
 impl OneHolder {
     /// A client asks for a lock that lasts `span`. Returns its token. `era` changes with everything
     /// that may end a key sooner.
-    pub fn asked(&mut self, lock: usize, now: Time, span: Time, era: u64) -> usize {
+    pub(crate) fn asked(&mut self, lock: usize, now: Time, span: Time, era: u64) -> usize {
         self.requests.push(Request { lock, until: now + span / 2, era });
         self.requests.len() - 1
     }
 
     /// A client gets its lock. `Err` says what is wrong.
-    pub fn granted(&mut self, token: usize, now: Time, era: u64) -> Result<(), String> {
+    pub(crate) fn granted(&mut self, token: usize, now: Time, era: u64) -> Result<(), String> {
         let requests = &self.requests;
         self.granted.push(token);
         let own = requests[token];
@@ -63,12 +63,12 @@ impl OneHolder {
     }
 
     /// The latest holder of a lock, unless its time is over.
-    pub fn holder(&self, lock: usize) -> Option<usize> {
+    pub(crate) fn holder(&self, lock: usize) -> Option<usize> {
         self.granted.iter().copied().rfind(|token| self.requests[*token].lock == lock)
     }
 
     /// A client sends the script that frees a lock if it has this token.
-    pub fn freed(&mut self, token: usize) {
+    pub(crate) fn freed(&mut self, token: usize) {
         self.requests[token].until = 0;
     }
 }

@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name in reports.
-pub const NAME: &str = "OneMoment";
+pub(crate) const NAME: &str = "OneMoment";
 
 /// The order of writes, as clients know it.
 #[derive(Debug, Default)]
-pub struct OneMoment {
+pub(crate) struct OneMoment {
     /// Counts the events. Several may happen at one time.
     clock: u64,
     writes: BTreeMap<u64, Write>,
@@ -28,48 +28,44 @@ struct Write {
 
 /// The writes in the pages of a backup so far.
 #[derive(Debug)]
-pub struct Backup {
+pub(crate) struct Backup {
     begun: u64,
     writes: Vec<u64>,
 }
 
 impl Backup {
     /// A page has this write.
-    pub fn add(&mut self, number: u64) {
+    pub(crate) fn add(&mut self, number: u64) {
         self.writes.push(number);
     }
 }
 
 impl OneMoment {
     /// A number that no write has yet.
-    pub fn next_number(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         self.writes.last_key_value().map_or(0, |(last, _)| last + 1)
     }
 
     /// A client sends a write.
-    pub fn sent(&mut self, number: u64) {
+    pub(crate) fn sent(&mut self, number: u64) {
         let sent = self.tick();
         self.writes.insert(number, Write { sent, known: None });
     }
 
     /// A client gets the answer to a write, or reads it.
-    pub fn known(&mut self, number: u64) {
+    pub(crate) fn known(&mut self, number: u64) {
         let now = self.tick();
         self.writes.get_mut(&number).expect("only writes of clients show").known.get_or_insert(now);
     }
 
     /// A client asks for a backup.
-    pub fn begin(&mut self) -> Backup {
+    pub(crate) fn begin(&mut self) -> Backup {
         Backup { begun: self.tick(), writes: Vec::new() }
     }
 
-    /// Judges a backup after its last page. `Err` describes a violation.
-    pub fn judge(&self, backup: &Backup) -> Result<(), String> {
-        self.judge_except(backup, |_| false)
-    }
-
-    /// The same, where some writes may be lost.
-    pub(crate) fn judge_except(
+    /// Judges a backup after its last page, where some writes may be lost. `Err` describes a
+    /// violation.
+    pub(crate) fn judge(
         &self,
         backup: &Backup,
         is_lost: impl Fn(u64) -> bool,
@@ -123,7 +119,7 @@ mod tests {
         checker.known(1);
         checker.sent(3);
         backup.writes.extend(writes);
-        checker.judge(&backup)
+        checker.judge(&backup, |_| false)
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "Popped";
+pub(crate) const NAME: &str = "Popped";
 
 /// An element. Its value is its number.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,7 +22,7 @@ struct Element {
 
 /// All elements of a run.
 #[derive(Debug, Default)]
-pub struct Popped {
+pub(crate) struct Popped {
     elements: Vec<Element>,
     /// The runs of nodes from which a client requested an element, but got no answer.
     unanswered: Vec<(usize, u32)>,
@@ -34,18 +34,18 @@ pub struct Popped {
 
 impl Popped {
     /// A client sends a new element.
-    pub fn sent(&mut self) -> usize {
+    pub(crate) fn sent(&mut self) -> usize {
         self.elements.push(Element::default());
         self.elements.len() - 1
     }
 
     /// Its push was answered.
-    pub fn pushed(&mut self, number: usize) {
+    pub(crate) fn pushed(&mut self, number: usize) {
         self.elements[number].pushed = true;
     }
 
     /// A client gets an element. `Err` says what is wrong.
-    pub fn taken(&mut self, client: usize, number: usize) -> Result<(), String> {
+    pub(crate) fn taken(&mut self, client: usize, number: usize) -> Result<(), String> {
         let element = self.elements.get_mut(number).ok_or("an element that was never pushed")?;
         match element.taken_by.replace(client) {
             None => Ok(()),
@@ -67,12 +67,12 @@ impl Popped {
     }
 
     /// A client has disconnected while it waited for an element at a run of a node.
-    pub fn hung_up(&mut self, node: usize, run: u32) {
+    pub(crate) fn hung_up(&mut self, node: usize, run: u32) {
         self.unanswered.push((node, run));
     }
 
     /// A node does not know whether it has taken an element for a client, and says so.
-    pub fn outcome_lost(&mut self) {
+    pub(crate) fn outcome_lost(&mut self) {
         self.in_doubt += 1;
     }
 
@@ -83,7 +83,7 @@ impl Popped {
 
     /// What is wrong at the end. `left` are the elements in the lists, and `runs` tells whether a
     /// run of a node still goes on.
-    pub fn missing(
+    pub(crate) fn missing(
         &self,
         left: &BTreeSet<usize>,
         runs: impl Fn(usize, u32) -> bool,

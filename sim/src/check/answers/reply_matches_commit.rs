@@ -30,7 +30,7 @@ use crate::excuse::Excuse;
 use crate::trace::show_bytes;
 
 /// The name in violations.
-pub const NAME: &str = "ReplyMatchesCommit";
+pub(crate) const NAME: &str = "ReplyMatchesCommit";
 
 /// The operation with which partition 0 logs a reply.
 const REPLY: u8 = 39;
@@ -50,20 +50,20 @@ pub struct LogPosition {
 
 /// The first and last copy of a write in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Copies {
+pub(crate) struct Copies {
     /// The first copy.
-    pub first: LogPosition,
+    pub(crate) first: LogPosition,
     /// The last copy.
-    pub last: LogPosition,
+    pub(crate) last: LogPosition,
     /// The copy that took effect, as far as that is known.
-    pub done: LogPosition,
+    pub(crate) done: LogPosition,
     /// Log time of the first copy, if its entry has a stamp.
-    pub written_at: Option<WallTime>,
+    pub(crate) written_at: Option<WallTime>,
 }
 
 /// The committed copies of each token.
 #[derive(Debug, Default)]
-pub struct ReplyMatchesCommit {
+pub(crate) struct ReplyMatchesCommit {
     tokens: Vec<Option<Copies>>,
     /// Entries with writes that are not committed yet. An entry may leave memory in the same turn
     /// that commits it.
@@ -113,7 +113,13 @@ impl ReplyMatchesCommit {
     const MOST: u32 = 1 << 26;
 
     /// An entry has entered a log.
-    pub fn entered(&mut self, partition: PartitionId, index: Index, term: Term, bytes: &[u8]) {
+    pub(crate) fn entered(
+        &mut self,
+        partition: PartitionId,
+        index: Index,
+        term: Term,
+        bytes: &[u8],
+    ) {
         // All replicas have the same entry: one of them is enough.
         let Entry::Vacant(vacant) = self.waiting.entry((partition, index, term)) else { return };
         let at = stamp_of(bytes).map(Stamp::wall);
@@ -162,7 +168,13 @@ impl ReplyMatchesCommit {
     }
 
     /// An entry is committed. `seen`: whether its bytes were ever seen.
-    pub fn committed(&mut self, partition: PartitionId, index: Index, term: Term, seen: bool) {
+    pub(crate) fn committed(
+        &mut self,
+        partition: PartitionId,
+        index: Index,
+        term: Term,
+        seen: bool,
+    ) {
         self.blind |= !seen;
         let Some(written) = self.waiting.remove(&(partition, index, term)) else { return };
         if partition == PartitionId::RING {
@@ -213,12 +225,12 @@ impl ReplyMatchesCommit {
     }
 
     /// An eviction that has entered a log.
-    pub fn take_eviction(&mut self) -> Option<Eviction> {
+    pub(crate) fn take_eviction(&mut self) -> Option<Eviction> {
         self.evictions.pop()
     }
 
     /// Forgets the entries of a partition from an index on, because a power cut has taken them.
-    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+    pub(crate) fn forget(&mut self, partition: PartitionId, from: Index) {
         let is_lost = |it: &LogPosition| it.partition == partition && it.index >= from;
         for known in &mut self.tokens {
             known.take_if(|copies| is_lost(&copies.first));
@@ -248,12 +260,12 @@ impl ReplyMatchesCommit {
     }
 
     /// The write with a token has failed when it was applied.
-    pub fn had_no_effect(&mut self, token: u32) {
+    pub(crate) fn had_no_effect(&mut self, token: u32) {
         self.effects.remove(&token);
     }
 
     /// Checks that each write has taken effect at most once, and a refused one never.
-    pub fn at_end(&self, history: &History, found: &mut Violations) {
+    pub(crate) fn at_end(&self, history: &History, found: &mut Violations) {
         for operation in history.operations() {
             if write_token(operation).is_some_and(|token| self.is_decided(token)) {
                 self.require_commit(operation, history, &operation.reply, found);
@@ -288,7 +300,7 @@ impl ReplyMatchesCommit {
     }
 
     /// Whether an entry was committed that no checker has seen.
-    pub fn is_blind(&self) -> bool {
+    pub(crate) fn is_blind(&self) -> bool {
         self.blind
     }
 
@@ -307,12 +319,12 @@ impl ReplyMatchesCommit {
     }
 
     /// The committed copies of a token, if there are any.
-    pub fn copies(&self, token: u32) -> Option<Copies> {
+    pub(crate) fn copies(&self, token: u32) -> Option<Copies> {
         *self.tokens.get(token as usize)?
     }
 
     /// An answer leaves a node, or reaches its client.
-    pub fn answered(
+    pub(crate) fn answered(
         &self,
         id: OperationId,
         history: &History,
@@ -347,7 +359,7 @@ impl ReplyMatchesCommit {
 }
 
 /// A read has returned what an operation wrote.
-pub fn shown(writer: &Operation, token: u32, found: &mut Violations) {
+pub(crate) fn shown(writer: &Operation, token: u32, found: &mut Violations) {
     if writer.refused() {
         found.report(NAME, || {
             let client = writer.client;
@@ -358,12 +370,12 @@ pub fn shown(writer: &Operation, token: u32, found: &mut Violations) {
 }
 
 /// The token of a write, if it has one.
-pub fn write_token(operation: &Operation) -> Option<u32> {
+pub(crate) fn write_token(operation: &Operation) -> Option<u32> {
     if operation.kind.is_read() { None } else { history::last_token(&operation.argument) }
 }
 
 /// Whether an answer confirms that the write has stored its argument.
-pub fn took_effect(kind: Kind, reply: &Reply) -> bool {
+pub(crate) fn took_effect(kind: Kind, reply: &Reply) -> bool {
     match kind {
         Kind::Get | Kind::GetStale | Kind::Delete | Kind::Expire => false,
         Kind::SetIfAbsent => matches!(reply, Reply::Ok | Reply::Integer(1)),

@@ -24,7 +24,7 @@ use crate::check::wall_clocks::Clocks;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "TtlBounds";
+pub(crate) const NAME: &str = "TtlBounds";
 
 /// What reads have shown of a write.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,7 +46,7 @@ pub struct ClockErrors {
 
 /// The state of all keys with a time to live.
 #[derive(Debug)]
-pub struct TtlBounds {
+pub(crate) struct TtlBounds {
     errors: ClockErrors,
     pub(in crate::check) clocks: Clocks,
     /// When a replica of any partition last began to lead.
@@ -69,7 +69,7 @@ pub(super) const ROUNDING_MS: u64 = 5;
 
 impl TtlBounds {
     /// A checker before the first operation.
-    pub fn new(errors: ClockErrors) -> Self {
+    pub(crate) fn new(errors: ClockErrors) -> Self {
         Self {
             errors,
             clocks: Clocks::default(),
@@ -83,35 +83,35 @@ impl TtlBounds {
     }
 
     /// An engine has read its wall clock.
-    pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
+    pub(crate) fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.clocks.shows(at, node, wall);
     }
 
     /// A replica has begun to lead.
-    pub fn leads(&mut self, at: Moment) {
+    pub(crate) fn leads(&mut self, at: Moment) {
         self.led_at = at;
     }
 
     /// A process has started.
-    pub fn starts(&mut self, at: Moment) {
+    pub(crate) fn starts(&mut self, at: Moment) {
         self.started_at = at;
     }
 
     /// New partitions have taken over.
-    pub fn resharded(&mut self, at: Moment) {
+    pub(crate) fn resharded(&mut self, at: Moment) {
         self.started_at = at;
         self.resharded_at = at;
     }
 
     /// Forgets what reads have shown of some writes, because a power cut may have undone it.
-    pub fn forget(&mut self, writes: &[OperationId]) {
+    pub(crate) fn forget(&mut self, writes: &[OperationId]) {
         for id in writes {
             self.writes.get_mut(id.0 as usize).map(std::mem::take);
         }
     }
 
     /// An operation on a key that may expire has been answered, and the history has the answer.
-    pub fn completed(
+    pub(crate) fn completed(
         &mut self,
         id: OperationId,
         history: &History,

@@ -14,27 +14,12 @@ use crate::check::observe::Moment;
 use crate::check::wall_clocks::Clocks;
 
 /// The name in violations.
-pub const NAME: &str = "UnixTimeKept";
+pub(crate) const NAME: &str = "UnixTimeKept";
 
-/// The digits of a Unix time in milliseconds, and those that a shift leaves alone.
-const DIGITS: usize = 13;
-const KEPT_DIGITS: usize = 2;
 /// Allowance for the rounding of the shift and for drift, in milliseconds.
 const ROUNDING_MS: u64 = 200;
 /// For this long, a node may still believe an earlier time of another node's clock.
 const HEARSAY_MS: u64 = 2_000;
-
-/// Whether the last word of a command is a Unix time.
-pub fn is_dated(words: &[Vec<u8>]) -> bool {
-    words[0] == b"PEXPIREAT" || words.iter().any(|word| word == b"PXAT")
-}
-
-/// The Unix time at the end of an operation, and the operation without the digits that may shift.
-pub fn split(operation: &[u8]) -> Option<(u64, Vec<u8>)> {
-    let (start, digits) = operation.split_at(operation.len().checked_sub(DIGITS)?);
-    let time = str::from_utf8(digits).ok()?.parse().ok()?;
-    Some((time, [start, &digits[DIGITS - KEPT_DIGITS..]].concat()))
-}
 
 /// By how many milliseconds a leader may take Unix time to be ahead of virtual time, from some
 /// moment on.
@@ -45,19 +30,19 @@ pub(crate) fn believable_offsets(clocks: &Clocks, since: Moment) -> RangeInclusi
 
 /// The wall clocks that a leader may have believed.
 #[derive(Debug, Default)]
-pub struct UnixTimeKept {
+pub(crate) struct UnixTimeKept {
     clocks: Clocks,
 }
 
 impl UnixTimeKept {
     /// An engine has read its wall clock.
-    pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
+    pub(crate) fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.clocks.shows(at, node, wall);
     }
 
     /// Whether a key that got `left` milliseconds by `now` lives until the `time` that its client
     /// `sent`, by the fastest clock since then.
-    pub fn lasts(&self, (sent, time): (Moment, u64), left: i64, now: Moment) -> bool {
+    pub(crate) fn lasts(&self, (sent, time): (Moment, u64), left: i64, now: Moment) -> bool {
         let from = Moment(sent.0.saturating_sub(HEARSAY_MS * 1_000_000));
         self.clocks.latest(from, now).shifted(left).0 + ROUNDING_MS >= time
     }
@@ -76,6 +61,5 @@ mod tests {
         assert!(checker.lasts((at(500), 30_000), -30_500, at(500)));
         assert!(checker.lasts((at(9_000), 30_000), 21_000, at(9_000)));
         assert!(!checker.lasts((at(9_000), 30_000), -39_000, at(9_000)));
-        assert_eq!(split(b"k1780000000042"), Some((1_780_000_000_042, b"k42".to_vec())));
     }
 }

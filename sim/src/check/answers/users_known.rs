@@ -14,14 +14,14 @@ use crate::network::MOST_NODES;
 use crate::options::MOST_ENGINES;
 
 /// The name in violations.
-pub const NAME: &str = "UsersKnown";
+pub(crate) const NAME: &str = "UsersKnown";
 
 /// An index of the partition that stores the users. New partitions have higher ids.
 type Place = (PartitionId, Index);
 
 /// The sets of users over time.
 #[derive(Debug, Default)]
-pub struct UsersKnown {
+pub(crate) struct UsersKnown {
     /// Their digests, as seen on some replica.
     digests: BTreeMap<Place, u128>,
     /// By node and engine, the earliest index whose users it may apply.
@@ -32,13 +32,8 @@ pub struct UsersKnown {
 
 impl UsersKnown {
     /// An engine has started. `commit`: the commit index at that time.
-    pub fn started(&mut self, node: NodeId, engine: EngineId, commit: Place) {
+    pub(crate) fn started(&mut self, node: NodeId, engine: EngineId, commit: Place) {
         *self.least(node, engine) = Some(commit);
-    }
-
-    /// A power cut has taken the entries of a partition from an index on.
-    pub fn forget(&mut self, partition: PartitionId, from: Index) {
-        self.forget_between(partition, from, Index(u64::MAX));
     }
 
     /// The same, if the last lost entry is known.
@@ -59,7 +54,13 @@ impl UsersKnown {
     }
 
     /// A replica has applied the log up to an index, and holds the users with this digest.
-    pub fn applied(&mut self, node: NodeId, place: Place, digest: u128, found: &mut Violations) {
+    pub(crate) fn applied(
+        &mut self,
+        node: NodeId,
+        place: Place,
+        digest: u128,
+        found: &mut Violations,
+    ) {
         // There is nothing to compare before the first user exists.
         if digest == 0 && self.digests.is_empty() || self.is_lost(place) {
             return;
@@ -73,7 +74,7 @@ impl UsersKnown {
     }
 
     /// An engine applies the users as of an index.
-    pub fn goes_by(
+    pub(crate) fn goes_by(
         &mut self,
         node: NodeId,
         engine: EngineId,

@@ -17,11 +17,11 @@ use crate::check::reply_matches_commit::{Copies, ReplyMatchesCommit};
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "WaitIsTrue";
+pub(crate) const NAME: &str = "WaitIsTrue";
 
 /// By client and partition, the last entry with an acknowledged write of the connection.
 #[derive(Debug, Default)]
-pub struct WaitIsTrue {
+pub(crate) struct WaitIsTrue {
     written: BTreeMap<u32, BTreeMap<PartitionId, Index>>,
     /// By client, the writes that were answered before their commit.
     early: BTreeMap<u32, Vec<Early>>,
@@ -47,7 +47,7 @@ pub(in crate::check) struct Claim {
 
 impl WaitIsTrue {
     /// A write of a client is acknowledged.
-    pub fn wrote(&mut self, client: u32, write: Copies) {
+    pub(crate) fn wrote(&mut self, client: u32, write: Copies) {
         // Only one of the copies takes effect. A replica with any of them has the first.
         let last =
             self.written.entry(client).or_default().entry(write.first.partition).or_default();
@@ -98,7 +98,7 @@ impl WaitIsTrue {
     }
 
     /// Forgets the writes of a partition from an index on, because a power cut has taken them.
-    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+    pub(crate) fn forget(&mut self, partition: PartitionId, from: Index) {
         // These may have been committed there.
         self.early.values_mut().flatten().for_each(|it| it.may_be_lost = true);
         for written in self.written.values_mut() {
@@ -109,7 +109,7 @@ impl WaitIsTrue {
     }
 
     /// A connection has ended.
-    pub fn gone(&mut self, client: u32) {
+    pub(crate) fn gone(&mut self, client: u32) {
         self.written.remove(&client);
         self.early.remove(&client);
     }
@@ -131,7 +131,7 @@ impl WaitIsTrue {
     }
 
     /// Checks the writes of a client with the level `all`. A voter that was added later may lag.
-    pub fn all_have(&self, client: u32, cluster: &ClusterView, found: &mut Violations) {
+    pub(crate) fn all_have(&self, client: u32, cluster: &ClusterView, found: &mut Violations) {
         for (&id, &index) in self.written.get(&client).into_iter().flatten() {
             let Some((partition, term)) = kept(cluster, id, index) else { continue };
             let lacks = |it: &&Replica| {
@@ -150,7 +150,7 @@ impl WaitIsTrue {
 
     /// Checks the answer to a WAIT that was sent at `since`. Returns whether the client had written
     /// anything.
-    pub fn answered(
+    pub(crate) fn answered(
         &self,
         client: u32,
         since: Moment,

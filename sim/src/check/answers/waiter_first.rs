@@ -11,25 +11,25 @@
 use std::collections::BTreeMap;
 
 /// The name in violations.
-pub const NAME: &str = "WaiterFirst";
+pub(crate) const NAME: &str = "WaiterFirst";
 
 /// The name in violations.
-pub const IN_ORDER: &str = "ServedInOrder";
+pub(crate) const IN_ORDER: &str = "ServedInOrder";
 
 /// Commands with the answers of Redis. Key `{h}` is missing at first, and so are `{h}2` and `{h}3`.
 #[derive(Clone, Copy, Debug)]
-pub struct Handover {
+pub(crate) struct Handover {
     /// Each of these is sent by a client of its own, which then waits.
-    pub waiters: &'static [(&'static str, &'static str)],
+    pub(crate) waiters: &'static [(&'static str, &'static str)],
     /// Then another client sends all of these at once.
-    pub pipeline: &'static [(&'static str, &'static str)],
+    pub(crate) pipeline: &'static [(&'static str, &'static str)],
 }
 
 const POP: (&str, &str) = ("BLPOP {h} 0", "[{h}, x]");
 const PUSH: (&str, &str) = ("RPUSH {h} x", "1");
 
 /// The ways in which an element arrives, and in which a later command could see it.
-pub const HANDOVERS: &[Handover] = &[
+pub(crate) const HANDOVERS: &[Handover] = &[
     Handover { waiters: &[POP], pipeline: &[PUSH, ("LPOP {h}", "nil")] },
     Handover { waiters: &[POP], pipeline: &[PUSH, ("LLEN {h}", "0"), ("DEL {h}", "0")] },
     Handover { waiters: &[POP], pipeline: &[PUSH, ("LPUSH {h} y", "1"), ("RPOP {h}", "y")] },
@@ -70,7 +70,7 @@ pub(crate) const FROM_AFAR: Handover = Handover {
 };
 
 /// Clients that begin to wait one after the other, and the pushes that serve them one by one.
-pub const QUEUE: Handover = Handover {
+pub(crate) const QUEUE: Handover = Handover {
     waiters: &[
         ("BLPOP {h}4 0", "[{h}4, first]"),
         ("BRPOP {h}5 {h}4 0", "[{h}4, second]"),
@@ -81,18 +81,18 @@ pub const QUEUE: Handover = Handover {
 
 /// The answers during one handover.
 #[derive(Debug, Default)]
-pub struct WaiterFirst {
+pub(crate) struct WaiterFirst {
     answers: BTreeMap<usize, Vec<String>>,
 }
 
 impl WaiterFirst {
     /// A client gets an answer.
-    pub fn answered(&mut self, client: usize, answer: String) {
+    pub(crate) fn answered(&mut self, client: usize, answer: String) {
         self.answers.entry(client).or_default().push(answer);
     }
 
     /// Compares the answers of a client with those of Redis. `Err` names the first wrong one.
-    pub fn check(&self, client: usize, commands: &[(&str, &str)]) -> Result<(), String> {
+    pub(crate) fn check(&self, client: usize, commands: &[(&str, &str)]) -> Result<(), String> {
         let answers = self.answers.get(&client).into_iter().flatten();
         match commands.iter().zip(answers).find(|((_, wanted), got)| wanted != got) {
             Some(((command, wanted), got)) => {

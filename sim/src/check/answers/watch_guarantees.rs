@@ -18,11 +18,11 @@ use crate::check::resp;
 use crate::trace::show_bytes;
 
 /// The name in violations.
-pub const NAME: &str = "WatchGuarantees";
+pub(crate) const NAME: &str = "WatchGuarantees";
 
 /// The changes in the watched keyspace, taken from the first replica that applied them.
 #[derive(Debug, Default)]
-pub struct WatchedChanges {
+pub(crate) struct WatchedChanges {
     partitions: BTreeMap<PartitionId, Known>,
 }
 
@@ -37,33 +37,33 @@ struct Known {
 
 /// A request for changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangesRequest {
+pub(crate) struct ChangesRequest {
     /// The partition.
-    pub partition: PartitionId,
+    pub(crate) partition: PartitionId,
     /// The version to continue from; `None`: from now on.
-    pub after: Option<Version>,
+    pub(crate) after: Option<Version>,
     /// The most changes to return.
-    pub count: usize,
+    pub(crate) count: usize,
     /// The last change that any replica had applied when the request was sent.
-    pub last: Version,
+    pub(crate) last: Version,
 }
 
 /// The content of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangesReply {
+pub(crate) struct ChangesReply {
     /// The version for the next request.
-    pub next: Version,
+    pub(crate) next: Version,
     /// Whether other replicas have applied later changes.
-    pub behind: bool,
+    pub(crate) behind: bool,
 }
 
 impl WatchedChanges {
     /// The keyspace that is watched.
-    pub const WATCHED: Keyspace = Keyspace(1);
+    pub(crate) const WATCHED: Keyspace = Keyspace(1);
 
     /// Adds the changes of a replica that has applied the log up to an index, or up to a place
     /// within an entry.
-    pub fn applied(&mut self, partition: PartitionId, index: Option<Index>, store: &Store) {
+    pub(crate) fn applied(&mut self, partition: PartitionId, index: Option<Index>, store: &Store) {
         let known = self.partitions.entry(partition).or_default();
         let until = index.map_or(store.changes().last(), |index| Version(index.0 << 16 | 0xFFFF));
         if until <= known.until {
@@ -91,14 +91,14 @@ impl WatchedChanges {
     }
 
     /// The last change that any replica has applied.
-    pub fn last(&self, partition: PartitionId) -> Version {
+    pub(crate) fn last(&self, partition: PartitionId) -> Version {
         let last = self.partitions.get(&partition).and_then(|known| known.changes.last());
         last.map_or(Version(0), |(version, _)| *version)
     }
 
     /// Checks an answer that leaves a node. `None`: it is an error reply. `Err`: it is wrong, for
     /// this reason.
-    pub fn check_reply(
+    pub(crate) fn check_reply(
         &self,
         request: &ChangesRequest,
         answer: &[u8],

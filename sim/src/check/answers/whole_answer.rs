@@ -11,40 +11,40 @@ use crate::check::Moment;
 use crate::check::losses::{Flight, Losses};
 
 /// The name in violations.
-pub const NAME: &str = "WholeAnswer";
+pub(crate) const NAME: &str = "WholeAnswer";
 
 /// Number of permanent keys.
-pub const KEYS: u64 = 24;
+pub(crate) const KEYS: u64 = 24;
 
 /// A set of permanent keys, one bit each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct KeySet(pub u64);
+pub(crate) struct KeySet(pub(crate) u64);
 
 impl KeySet {
     /// All permanent keys.
-    pub const ALL: Self = Self((1 << KEYS) - 1);
+    pub(crate) const ALL: Self = Self((1 << KEYS) - 1);
 
     /// The intersection of two sets.
     #[must_use]
-    pub fn and(self, other: Self) -> Self {
+    pub(crate) fn and(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
     /// The union of two sets.
     #[must_use]
-    pub fn or(self, other: Self) -> Self {
+    pub(crate) fn or(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
     /// Number of keys in the set.
-    pub fn count(self) -> u64 {
+    pub(crate) fn count(self) -> u64 {
         u64::from(self.0.count_ones())
     }
 }
 
 /// The state of the permanent keys.
 #[derive(Debug, Default)]
-pub struct WholeAnswer {
+pub(crate) struct WholeAnswer {
     tried: KeySet,
     written: KeySet,
     writes: Vec<(KeySet, Flight)>,
@@ -52,12 +52,12 @@ pub struct WholeAnswer {
 
 impl WholeAnswer {
     /// A client tries to write these keys.
-    pub fn tries(&mut self, keys: KeySet) {
+    pub(crate) fn tries(&mut self, keys: KeySet) {
         self.tried = self.tried.or(keys);
     }
 
     /// These keys were written.
-    pub fn wrote(&mut self, keys: KeySet) {
+    pub(crate) fn wrote(&mut self, keys: KeySet) {
         self.written = self.written.or(keys);
     }
 
@@ -82,13 +82,13 @@ impl WholeAnswer {
     }
 
     /// The keys that are known to be written.
-    pub fn written(&self) -> KeySet {
+    pub(crate) fn written(&self) -> KeySet {
         self.written
     }
 
     /// Checks the number of keys in an answer, out of `keys`. `before`: the keys that must have
     /// existed. Returns what is wrong, if anything.
-    pub fn judge(&self, keys: KeySet, before: KeySet, count: u64) -> Option<String> {
+    pub(crate) fn judge(&self, keys: KeySet, before: KeySet, count: u64) -> Option<String> {
         let least = keys.and(before).count();
         let most = keys.and(self.tried).count();
         let right = (least..=most).contains(&count);

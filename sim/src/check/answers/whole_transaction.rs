@@ -10,13 +10,13 @@ use driftless_core::resp::{Value, decode};
 use crate::check::resp;
 
 /// The name in violations.
-pub const NAME: &str = "WholeTransaction";
+pub(crate) const NAME: &str = "WholeTransaction";
 
 /// The keys that are written together. They lie in one partition.
-pub const KEYS: [&str; 3] = ["{t}0", "{t}1", "{t}2"];
+pub(crate) const KEYS: [&str; 3] = ["{t}0", "{t}1", "{t}2"];
 
 /// Checks the values of all keys in an answer. Returns what is wrong, if anything.
-pub fn judge(answer: &[u8]) -> Option<String> {
+pub(crate) fn judge(answer: &[u8]) -> Option<String> {
     let Ok(Some((Value::Array(values), _))) = decode(answer) else { return None };
     let values: Vec<_> = values.collect();
     let differ = values.windows(2).any(|pair| pair[0] != pair[1]);

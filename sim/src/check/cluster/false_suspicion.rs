@@ -10,22 +10,22 @@ use driftless_core::{Liveness, NodeId};
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "FalseSuspicion";
+pub(crate) const NAME: &str = "FalseSuspicion";
 
 /// Whether suspicions are violations.
 #[derive(Debug, Default)]
-pub struct FalseSuspicion {
+pub(crate) struct FalseSuspicion {
     well: bool,
 }
 
 impl FalseSuspicion {
     /// From now on all nodes run and reach each other, at least through others.
-    pub fn all_is_well(&mut self) {
+    pub(crate) fn all_is_well(&mut self) {
         self.well = true;
     }
 
     /// An observer has changed its view of a node.
-    pub fn believes(
+    pub(crate) fn believes(
         &self,
         observer: NodeId,
         subject: NodeId,

@@ -14,7 +14,7 @@ use driftless_core::{EngineId, Life, NodeId};
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "LifeGrows";
+pub(crate) const NAME: &str = "LifeGrows";
 
 /// The lives of one engine.
 #[derive(Clone, Copy, Debug)]
@@ -28,19 +28,19 @@ struct Known {
 
 /// The lives of each engine.
 #[derive(Debug, Default)]
-pub struct LifeGrows {
+pub(crate) struct LifeGrows {
     lives: BTreeMap<(NodeId, EngineId), Known>,
 }
 
 impl LifeGrows {
     /// A fault has damaged a node's disk, which may have forgotten earlier lives.
-    pub fn disk_damaged(&mut self, node: NodeId) {
+    pub(crate) fn disk_damaged(&mut self, node: NodeId) {
         let lives = self.lives.iter_mut().filter(|((of, _), _)| *of == node);
         lives.for_each(|(_, known)| known.spoken = None);
     }
 
     /// An engine has started. `disk_damaged`: its disk may have forgotten earlier lives.
-    pub fn started(
+    pub(crate) fn started(
         &mut self,
         node: NodeId,
         engine: EngineId,
@@ -65,7 +65,7 @@ impl LifeGrows {
     /// An engine requests a sync. Only one is under way at a time, so the second request shows that
     /// the first sync has returned. Then the number of the life is durable. Returns whether this is
     /// the second request.
-    pub fn syncs(&mut self, node: NodeId, engine: EngineId) -> bool {
+    pub(crate) fn syncs(&mut self, node: NodeId, engine: EngineId) -> bool {
         let Some(known) = self.lives.get_mut(&(node, engine)) else { return false };
         known.syncs += 1;
         if known.syncs == 2 {

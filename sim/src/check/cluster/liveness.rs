@@ -26,14 +26,14 @@ use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const CONVERGED: &str = "Converged";
+pub(crate) const CONVERGED: &str = "Converged";
 /// The name in violations.
-pub const LIVENESS: &str = "Liveness";
+pub(crate) const LIVENESS: &str = "Liveness";
 /// The name in violations.
-pub const TERM_GROWTH: &str = "TermGrowthBound";
+pub(crate) const TERM_GROWTH: &str = "TermGrowthBound";
 
 /// Name of a check that `world` makes itself: logs are truncated even if a replica never returns.
-pub const LOG_GROWTH: &str = "LogGrowthBound";
+pub(crate) const LOG_GROWTH: &str = "LogGrowthBound";
 
 /// The most by which a partition's term may grow after the heal, apart from restarts. The current
 /// election takes one term. So does each election with two candidates, which is likely if votes on
@@ -94,7 +94,7 @@ pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
 }
 
 /// Checks commands without an answer. `patience`: how long they may wait.
-pub fn answered(
+pub(crate) fn answered(
     history: &History,
     cluster: &ClusterView,
     heal: &Heal,
@@ -125,7 +125,7 @@ pub fn answered(
 }
 
 /// Checks how fast terms grew over the whole run.
-pub fn terms_bounded(cluster: &ClusterView, election_timeout: Span, found: &mut Violations) {
+pub(crate) fn terms_bounded(cluster: &ClusterView, election_timeout: Span, found: &mut Violations) {
     for partition in cluster.partitions() {
         let rounds = found.at.0 / election_timeout.0.max(1) + 1;
         // A restarted replica campaigns early, and at once if it is the only voter.

@@ -11,10 +11,10 @@ use driftless_core::{Liveness, NodeId};
 use crate::check::membership_lattice::MembershipLattice;
 
 /// The name in violations.
-pub const NAME: &str = "MembersConverged";
+pub(crate) const NAME: &str = "MembersConverged";
 
 /// A node with a wrong view of another one, if there is any.
-pub fn mistake(members: &MembershipLattice, core: &[NodeId], nodes: u32) -> Option<String> {
+pub(crate) fn mistake(members: &MembershipLattice, core: &[NodeId], nodes: u32) -> Option<String> {
     for &observer in core {
         for subject in (1..=nodes).map(NodeId).filter(|subject| *subject != observer) {
             let lives = core.contains(&subject);

@@ -15,22 +15,22 @@ use driftless_core::{Liveness, NodeId};
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "MembershipLattice";
+pub(crate) const NAME: &str = "MembershipLattice";
 
 /// Each node's view of all others.
 #[derive(Debug, Default)]
-pub struct MembershipLattice {
+pub(crate) struct MembershipLattice {
     views: BTreeMap<NodeId, BTreeMap<NodeId, (u64, Liveness)>>,
 }
 
 impl MembershipLattice {
     /// An observer has restarted, and its view starts empty.
-    pub fn started(&mut self, observer: NodeId) {
+    pub(crate) fn started(&mut self, observer: NodeId) {
         self.views.remove(&observer);
     }
 
     /// An observer has changed its view of a node.
-    pub fn believes(
+    pub(crate) fn believes(
         &mut self,
         observer: NodeId,
         subject: NodeId,
@@ -71,7 +71,7 @@ impl MembershipLattice {
     }
 
     /// An observer's view of a node, if it knows the node.
-    pub fn belief(&self, observer: NodeId, subject: NodeId) -> Option<Liveness> {
+    pub(crate) fn belief(&self, observer: NodeId, subject: NodeId) -> Option<Liveness> {
         self.views.get(&observer)?.get(&subject).map(|&(_, liveness)| liveness)
     }
 }

@@ -8,19 +8,19 @@
 use driftless_core::Outputs;
 
 /// The name in violations.
-pub const NAME: &str = "MessageLoop";
+pub(crate) const NAME: &str = "MessageLoop";
 
 /// The number of messages in a row that have each caused the next one, and nothing else.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Chain(u32);
+pub(crate) struct Chain(u32);
 
 impl Chain {
     /// The longest chain allowed. A leader needs far fewer messages to probe a follower.
-    pub const MOST: Self = Self(500);
+    pub(crate) const MOST: Self = Self(500);
 
     /// The chain of the messages in `out`, if this was the longest one among the turn's inputs.
     #[must_use]
-    pub fn after(self, out: &Outputs) -> Self {
+    pub(crate) fn after(self, out: &Outputs) -> Self {
         let has_effect = !out.disk.ops.is_empty() || out.replies.filled().next().is_some();
         Self(if has_effect { 0 } else { self.0 + 1 })
     }

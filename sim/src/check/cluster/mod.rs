@@ -2,17 +2,17 @@
 
 pub(crate) mod arrivals_fit;
 pub(crate) mod catches_up;
-pub mod false_suspicion;
+pub(crate) mod false_suspicion;
 pub(crate) mod index_is_derived;
-pub mod life_grows;
+pub(crate) mod life_grows;
 pub mod liveness;
 pub(crate) mod majority_goes_on;
-pub mod members_converged;
-pub mod membership_lattice;
-pub mod message_loop;
+pub(crate) mod members_converged;
+pub(crate) mod membership_lattice;
+pub(crate) mod message_loop;
 pub(crate) mod older_node;
-pub mod one_owner;
-pub mod restraint;
+pub(crate) mod one_owner;
+pub(crate) mod restraint;
 pub mod rings;
 pub(crate) mod short_turns;
 pub(crate) mod within_budget;

@@ -23,7 +23,7 @@ use crate::check::hash;
 use crate::trace::{show_bytes, show_value};
 
 /// The name in violations.
-pub const NAME: &str = "OneOwner";
+pub(crate) const NAME: &str = "OneOwner";
 
 /// By keyspace and name: a hash of the value without its expiring fields, the deadline, and the
 /// value as text.
@@ -34,7 +34,7 @@ type Seal = (Epoch, Partitioning);
 
 /// The partitions under the latest seal.
 #[derive(Debug, Default)]
-pub struct OneOwner {
+pub(crate) struct OneOwner {
     /// The epoch of that seal, while the ring has decided nothing after it.
     seal: Option<Seal>,
     states: BTreeMap<PartitionId, State>,
@@ -51,7 +51,7 @@ struct State {
 
 impl OneOwner {
     /// The newest ring has this seal for these new partitions, or none.
-    pub fn seals(&mut self, seal: Option<Seal>) {
+    pub(crate) fn seals(&mut self, seal: Option<Seal>) {
         if std::mem::replace(&mut self.seal, seal) != seal {
             self.states.clear();
             self.imported.clear();
@@ -60,7 +60,7 @@ impl OneOwner {
 
     /// A replica has finished a turn.
     #[inline]
-    pub fn observe(&mut self, view: &ReplicaView<'_>, found: &mut Violations) {
+    pub(crate) fn observe(&mut self, view: &ReplicaView<'_>, found: &mut Violations) {
         if let Some(seal) = self.seal {
             self.compare(seal, view, found);
         }
@@ -119,7 +119,7 @@ impl OneOwner {
     }
 
     /// The ring replaces some partitions by others.
-    pub fn switches(&self, from: &Partitioning, to: &Partitioning, found: &mut Violations) {
+    pub(crate) fn switches(&self, from: &Partitioning, to: &Partitioning, found: &mut Violations) {
         let mut all = from.each_partition().chain(to.each_partition());
         if let Some(id) = all.find(|id| !self.states.contains_key(id)) {
             return found.report(NAME, || format!("partition {} has missed the seal", id.0));

@@ -15,34 +15,34 @@ use driftless_core::ring::{Ring, State};
 use driftless_core::{Event, NodeId, PartitionId};
 
 /// The name in violations.
-pub const LEADER_STAYS: &str = "LeaderStays";
+pub(crate) const LEADER_STAYS: &str = "LeaderStays";
 /// The name in violations.
-pub const NOTHING_MOVES: &str = "NothingMoves";
+pub(crate) const NOTHING_MOVES: &str = "NothingMoves";
 
 /// The leaders that have no reason to step down.
 #[derive(Debug, Default)]
-pub struct LeaderStays {
+pub(crate) struct LeaderStays {
     leaders: Vec<(PartitionId, NodeId)>,
 }
 
 impl LeaderStays {
     /// From now on these leaders have to stay.
-    pub fn new(leaders: Vec<(PartitionId, NodeId)>) -> Self {
+    pub(crate) fn new(leaders: Vec<(PartitionId, NodeId)>) -> Self {
         Self { leaders }
     }
 
     /// The leaders that still have to stay.
-    pub fn leaders(&self) -> impl Iterator<Item = (PartitionId, NodeId)> {
+    pub(crate) fn leaders(&self) -> impl Iterator<Item = (PartitionId, NodeId)> {
         self.leaders.iter().copied()
     }
 
     /// The leader of a partition has ordered another replica to take over, to balance the load.
-    pub fn hands_over(&mut self, partition: PartitionId) {
+    pub(crate) fn hands_over(&mut self, partition: PartitionId) {
         self.leaders.retain(|(id, _)| *id != partition);
     }
 
     /// Checks an event of a node.
-    pub fn judge(&mut self, node: NodeId, event: &Event) -> Option<String> {
+    pub(crate) fn judge(&mut self, node: NodeId, event: &Event) -> Option<String> {
         let Event::SteppedDown { partition, why, .. } = *event else { return None };
         let at = self.leaders.iter().position(|leader| *leader == (partition, node))?;
         self.leaders.remove(at);
@@ -56,7 +56,7 @@ impl LeaderStays {
 }
 
 /// A member that was in one ring, and is being replaced in a later one.
-pub fn replaced(before: &Ring, after: &Ring) -> Option<NodeId> {
+pub(crate) fn replaced(before: &Ring, after: &Ring) -> Option<NodeId> {
     let state = |ring: &Ring, node| ring.member(node).map(|(_, state)| *state);
     let is_replaced = |node: &NodeId| {
         state(before, *node) == Some(State::In) && state(after, *node) == Some(State::Away)

@@ -23,26 +23,26 @@ use crate::check::Moment;
 use crate::queue::SECOND;
 
 /// The name in violations.
-pub const AGREEMENT: &str = "RingAgreement";
+pub(crate) const AGREEMENT: &str = "RingAgreement";
 /// The name in violations.
 pub const ZONES: &str = "ZonesKept";
 /// The name in violations.
-pub const FEW_MOVES: &str = "FewMoves";
+pub(crate) const FEW_MOVES: &str = "FewMoves";
 /// The name in violations.
 pub(crate) const RAISED: &str = "RaisedByOperator";
 /// Name of a check that `world` makes itself: after the faults, all targets are reached, and no
 /// other replica is left.
-pub const AT_REST: &str = "CameToRest";
+pub(crate) const AT_REST: &str = "CameToRest";
 /// Name of a check that `world` makes itself: without faults, no change of the ring costs a client
 /// an error or its connection. If a client wants notices, `SMIGRATED` precedes any `MOVED`.
-pub const UNNOTICED: &str = "MovesUnnoticed";
+pub(crate) const UNNOTICED: &str = "MovesUnnoticed";
 /// Name of a check that `world` makes itself: in a large cluster without clients, only nodes that
 /// share a partition exchange heartbeats.
-pub const SILENT: &str = "SilentWhenIdle";
+pub(crate) const SILENT: &str = "SilentWhenIdle";
 
 /// All rings that engines have followed.
 #[derive(Debug)]
-pub struct Rings {
+pub(crate) struct Rings {
     all: BTreeMap<Epoch, Arc<Ring>>,
     /// Whether all nodes are alike, and none ever leaves.
     only_joins: bool,
@@ -50,17 +50,17 @@ pub struct Rings {
 
 impl Rings {
     /// Begins with the ring of the founders.
-    pub fn new(first: Ring, only_joins: bool) -> Self {
+    pub(crate) fn new(first: Ring, only_joins: bool) -> Self {
         Self { all: BTreeMap::from([(Epoch(0), Arc::new(first))]), only_joins }
     }
 
     /// The ring of the founders.
-    pub fn first(&self) -> &Ring {
+    pub(crate) fn first(&self) -> &Ring {
         &self.all[&Epoch(0)]
     }
 
     /// All of them, oldest first.
-    pub fn all(&self) -> impl Iterator<Item = &Arc<Ring>> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Ring>> {
         self.all.values()
     }
 
@@ -75,12 +75,16 @@ impl Rings {
     }
 
     /// The newest ring.
-    pub fn newest(&self) -> &Arc<Ring> {
+    pub(crate) fn newest(&self) -> &Arc<Ring> {
         self.all.last_key_value().expect("there is a first one").1
     }
 
     /// An engine follows a ring. Returns the checker that objects, and why.
-    pub fn followed(&mut self, at: Moment, ring: &Arc<Ring>) -> Option<(&'static str, String)> {
+    pub(crate) fn followed(
+        &mut self,
+        at: Moment,
+        ring: &Arc<Ring>,
+    ) -> Option<(&'static str, String)> {
         let epoch = ring.epoch().0;
         if let Some(known) = self.all.insert(ring.epoch(), Arc::clone(ring)) {
             return (known != *ring).then(|| {

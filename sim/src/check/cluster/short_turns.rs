@@ -138,7 +138,9 @@ impl TurnWork {
             Effort::Begin(task) => self.open.push(OpenTask { task, visits: 0 }),
             Effort::End => self.end_task(),
             Effort::Reply(bytes) => self.replies.add(bytes),
-            _ => *self.open.last_mut().map_or(&mut self.background, |it| &mut it.visits) += 1,
+            Effort::Visit => {
+                *self.open.last_mut().map_or(&mut self.background, |it| &mut it.visits) += 1;
+            }
         }
     }
 

@@ -13,7 +13,7 @@ use driftless_core::Index;
 use crate::check::cluster_view::{Change, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "AppliedMonotonic";
+pub(crate) const NAME: &str = "AppliedMonotonic";
 
 /// Compares a replica before and after a turn.
 pub fn check(change: &Change<'_>, found: &mut Violations) {

@@ -12,7 +12,7 @@ use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use crate::check::term_start_kept::TermStart;
 
 /// The name in violations.
-pub const NAME: &str = "BestCopyLeads";
+pub(crate) const NAME: &str = "BestCopyLeads";
 
 /// Checks a replica that has just begun to lead.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {

@@ -12,7 +12,7 @@ use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use driftless_core::{Index, Role, Term};
 
 /// The name in violations.
-pub const NAME: &str = "CommitIsFinal";
+pub(crate) const NAME: &str = "CommitIsFinal";
 
 /// Checks the newest committed entry, just after it became known.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {

@@ -17,10 +17,10 @@ use crate::check::hash;
 use crate::trace::show_bytes;
 
 /// The name in violations.
-pub const NAME: &str = "CommittedImmutable";
+pub(crate) const NAME: &str = "CommittedImmutable";
 
 /// Checks that a replica has committed the same entry as the one known at this index.
-pub fn same(
+pub(crate) fn same(
     change: &Change<'_>,
     index: Index,
     known: &Committed,
@@ -49,7 +49,12 @@ pub fn same(
 
 /// Checks the entries that a replica is about to drop, from an index on. Its terms are still the
 /// old ones.
-pub fn given_up(change: &Change<'_>, partition: &Partition, from: Index, found: &mut Violations) {
+pub(crate) fn given_up(
+    change: &Change<'_>,
+    partition: &Partition,
+    from: Index,
+    found: &mut Violations,
+) {
     if change.new.state.damaged || change.old.damaged {
         return;
     }

@@ -13,7 +13,7 @@ use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use crate::check::observe::NodeSet;
 
 /// The name in violations.
-pub const NAME: &str = "ConfigOverlap";
+pub(crate) const NAME: &str = "ConfigOverlap";
 
 /// Checks a leader after a turn, and notes the configuration that it has committed.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {
@@ -59,7 +59,7 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
 }
 
 /// Checks a replica that its node has just deleted.
-pub fn deleted(partition: &Partition, replica: &Replica, found: &mut Violations) {
+pub(crate) fn deleted(partition: &Partition, replica: &Replica, found: &mut Violations) {
     let NodeId(node) = replica.node;
     // An old copy of a disk has an old ring, which may leave the node out.
     if partition.voters.has(replica.node) && !replica.state.damaged && !replica.disk_damaged {

@@ -9,7 +9,7 @@
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "DamageRemembered";
+pub(crate) const NAME: &str = "DamageRemembered";
 
 /// Checks a replica after a turn.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {

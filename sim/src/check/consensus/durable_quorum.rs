@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "DurableQuorum";
+pub(crate) const NAME: &str = "DurableQuorum";
 
 /// Checks the newest committed entry, just after it became known.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {

@@ -18,17 +18,17 @@ use driftless_core::{Life, NodeId, PartitionId, Term};
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "ElectionSafety";
+pub(crate) const NAME: &str = "ElectionSafety";
 
 /// The leader of each term.
 #[derive(Debug, Default)]
-pub struct ElectionSafety {
+pub(crate) struct ElectionSafety {
     leaders: BTreeMap<(PartitionId, Term), (NodeId, Life)>,
 }
 
 impl ElectionSafety {
     /// A replica leads, or has led within the turn.
-    pub fn leads(
+    pub(crate) fn leads(
         &mut self,
         partition: PartitionId,
         term: Term,

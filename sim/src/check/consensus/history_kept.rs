@@ -14,7 +14,7 @@ use driftless_core::{Engine, Event, Index, Key, Keyspace, PartitionId, ReplicaVi
 use crate::queue::{SECOND, Time};
 
 /// The name in violations.
-pub const NAME: &str = "HistoryKept";
+pub(crate) const NAME: &str = "HistoryKept";
 
 /// The time within which a replica has its commit index on disk.
 const NOTED_WITHIN: Time = SECOND;

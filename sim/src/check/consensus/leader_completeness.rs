@@ -13,7 +13,7 @@ use driftless_core::Index;
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "LeaderCompleteness";
+pub(crate) const NAME: &str = "LeaderCompleteness";
 
 /// Checks a replica that has just begun to lead.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {

@@ -8,7 +8,7 @@
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "LearnerNotAhead";
+pub(crate) const NAME: &str = "LearnerNotAhead";
 
 /// Checks a replica after a turn.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {

@@ -18,7 +18,7 @@ use crate::check::hash;
 use crate::trace::show_bytes;
 
 /// The name in violations.
-pub const NAME: &str = "LogMatching";
+pub(crate) const NAME: &str = "LogMatching";
 
 /// The first entry seen at an index and term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ struct First {
 
 /// All entries ever seen in a log.
 #[derive(Debug, Default)]
-pub struct LogMatching {
+pub(crate) struct LogMatching {
     partitions: BTreeMap<PartitionId, Seen>,
 }
 
@@ -45,7 +45,7 @@ struct Seen {
 
 impl LogMatching {
     /// An entry has entered a log. Returns whether it matches.
-    pub fn entered(
+    pub(crate) fn entered(
         &mut self,
         partition: PartitionId,
         index: Index,

@@ -10,7 +10,7 @@ use crate::check::cluster_view::{Change, Partition, Violations};
 use driftless_core::Role;
 
 /// The name in violations.
-pub const NAME: &str = "MatchIndexHolds";
+pub(crate) const NAME: &str = "MatchIndexHolds";
 
 /// Checks the match indexes that have changed.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {

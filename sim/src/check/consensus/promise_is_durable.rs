@@ -29,7 +29,7 @@ use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use crate::check::observe::{NodeSet, Observed, ReplicaState, Voters};
 
 /// The name in violations.
-pub const NAME: &str = "PromiseIsDurable";
+pub(crate) const NAME: &str = "PromiseIsDurable";
 /// The name in reports of a node that syncs later or less than its setting promises.
 pub(crate) const FSYNC_POLICY: &str = "FsyncPolicy";
 
@@ -38,7 +38,7 @@ const LOOKED_AT: u64 = 64;
 
 /// A request of the checkers to read a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskProbe {
+pub(crate) enum DiskProbe {
     /// All replicas of an engine.
     Replicas(NodeId, EngineId),
     /// The term and vote of one partition.
@@ -73,7 +73,7 @@ impl Election {
 
 /// The disks to read, and the result so far.
 #[derive(Debug, Default)]
-pub struct PromiseIsDurable {
+pub(crate) struct PromiseIsDurable {
     waiting: VecDeque<(NodeId, EngineId, Reason)>,
     current: Option<Reason>,
     /// The node whose disk was requested last.
@@ -88,7 +88,7 @@ pub struct PromiseIsDurable {
 impl PromiseIsDurable {
     /// A replica has begun to lead, so its voters' disks must be read. Those that claim to have
     /// voted for it come first.
-    pub fn leads(&mut self, change: &Change<'_>, engine: EngineId, partition: &Partition) {
+    pub(crate) fn leads(&mut self, change: &Change<'_>, engine: EngineId, partition: &Partition) {
         let term = change.new.state.term;
         let says = |replica: &Replica| {
             replica.state.term == term && replica.state.vote == Some(change.node)
@@ -106,7 +106,7 @@ impl PromiseIsDurable {
     }
 
     /// A node has sent something. After every `every` calls its disk is read.
-    pub fn sent(&mut self, node: NodeId, engine: EngineId, every: u32) {
+    pub(crate) fn sent(&mut self, node: NodeId, engine: EngineId, every: u32) {
         self.sends += 1;
         if every > 0 && self.sends >= every {
             self.sends = 0;
@@ -115,19 +115,19 @@ impl PromiseIsDurable {
     }
 
     /// A node has replaced entries that may be on their way to its disk.
-    pub fn replaced(&mut self, node: NodeId, partition: PartitionId) {
+    pub(crate) fn replaced(&mut self, node: NodeId, partition: PartitionId) {
         self.cut.insert((node, partition));
     }
 
     /// A replica reports more durable entries. If its log was truncated before, its disk is read.
-    pub fn synced(&mut self, node: NodeId, engine: EngineId, partition: PartitionId) {
+    pub(crate) fn synced(&mut self, node: NodeId, engine: EngineId, partition: PartitionId) {
         if self.cut.remove(&(node, partition)) {
             self.waiting.push_back((node, engine, Reason::Sample));
         }
     }
 
     /// The next disk to read.
-    pub fn next_probe(&mut self) -> Option<DiskProbe> {
+    pub(crate) fn next_probe(&mut self) -> Option<DiskProbe> {
         let (node, engine, reason) = self.waiting.pop_front()?;
         self.current = Some(reason);
         self.requested = Some(node);
@@ -138,12 +138,12 @@ impl PromiseIsDurable {
     }
 
     /// Whether the last requested disk belongs to this node.
-    pub fn requested(&self, node: NodeId) -> bool {
+    pub(crate) fn requested(&self, node: NodeId) -> bool {
         self.requested == Some(node)
     }
 
     /// The partition whose votes are being counted, if the current disk is read for that.
-    pub fn electing(&self) -> Option<PartitionId> {
+    pub(crate) fn electing(&self) -> Option<PartitionId> {
         match self.current {
             Some(Reason::Election(election)) => Some(election.partition),
             _ => None,
@@ -151,8 +151,7 @@ impl PromiseIsDurable {
     }
 
     /// Checks one replica on the requested disk.
-    pub fn check_replica(
-        &self,
+    pub(crate) fn check_replica(
         partition: &Partition,
         at: usize,
         recovered: &Outline,
@@ -170,7 +169,7 @@ impl PromiseIsDurable {
     }
 
     /// Counts the vote on the requested disk; `None` if the disk is damaged.
-    pub fn voter(
+    pub(crate) fn voter(
         &mut self,
         partition: &mut Partition,
         place: usize,
@@ -217,7 +216,7 @@ impl PromiseIsDurable {
 
 /// Checks what a power cut would leave of a replica that acknowledges entries before they are
 /// synced. Its term and vote must be there, and nothing may look like damage, so that it can go on.
-pub fn power_would_leave(
+pub(crate) fn power_would_leave(
     partition: &Partition,
     at: usize,
     recovered: &Outline,
@@ -239,7 +238,7 @@ pub fn power_would_leave(
 }
 
 /// Checks a replica that was recovered from its disk.
-pub fn restarted(
+pub(crate) fn restarted(
     partition: &Partition,
     at: usize,
     recovered: &Observed<'_>,
@@ -251,7 +250,7 @@ pub fn restarted(
 }
 
 /// The same after a power cut that may have taken acknowledged entries, but no term or vote.
-pub fn restarted_unsynced(
+pub(crate) fn restarted_unsynced(
     partition: &Partition,
     at: usize,
     recovered: &Observed<'_>,
@@ -278,7 +277,7 @@ fn has_promises(replica: &Replica, recovered: &Observed<'_>, found: &mut Violati
 }
 
 /// Whether a recovered replica still has everything that it is known to have promised.
-pub fn intact(partition: &Partition, at: usize, recovered: &Observed<'_>) -> bool {
+pub(crate) fn intact(partition: &Partition, at: usize, recovered: &Observed<'_>) -> bool {
     let mut found = Violations::default();
     restarted_whole(partition, &partition.replicas[at], recovered, &mut found);
     found.list().is_empty() && !recovered.state.damaged

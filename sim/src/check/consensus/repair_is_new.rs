@@ -20,7 +20,7 @@ use crate::check::observe::{Moment, NodeSet, Voters};
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "RepairIsNew";
+pub(crate) const NAME: &str = "RepairIsNew";
 
 /// When things last happened to the log of a replica.
 #[derive(Clone, Copy, Debug, Default)]

@@ -16,14 +16,14 @@ use crate::check::hash;
 use crate::excuse::Excuse;
 
 /// Name of the first checker in violations.
-pub const NAME: &str = "StateEqual";
+pub(crate) const NAME: &str = "StateEqual";
 
 /// Name of the second checker in violations.
-pub const RECOVERY: &str = "RecoveryEqual";
+pub(crate) const RECOVERY: &str = "RecoveryEqual";
 
 /// Name of a check that `world` makes itself: no replica serves a key that it has found to be
 /// wrong.
-pub const CORRUPT: &str = "CorruptKeyServed";
+pub(crate) const CORRUPT: &str = "CorruptKeyServed";
 
 /// Compares a replica's state with the known state of the same index, or records it.
 pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violations) {

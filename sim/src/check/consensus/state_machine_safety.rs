@@ -15,7 +15,7 @@ use driftless_core::Index;
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "StateMachineSafety";
+pub(crate) const NAME: &str = "StateMachineSafety";
 
 /// Checks the entries that a replica has applied in this turn.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {

@@ -10,7 +10,7 @@
 use crate::check::cluster_view::{Change, Replica, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "TermMonotonic";
+pub(crate) const NAME: &str = "TermMonotonic";
 
 /// Compares a replica before and after a turn, or before and after a restart.
 pub fn check(change: &Change<'_>, replica: &Replica, found: &mut Violations) {

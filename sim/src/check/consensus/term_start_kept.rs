@@ -14,7 +14,7 @@ use driftless_core::{Index, Role, Term};
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
-pub const NAME: &str = "TermStartKept";
+pub(crate) const NAME: &str = "TermStartKept";
 
 /// The newest committed entry that is the first one of its term.
 #[derive(Clone, Copy, Debug, Default)]

@@ -14,7 +14,7 @@ use crate::check::cluster_view::Violations;
 use crate::trace::show_words;
 
 /// The name in violations.
-pub const NAME: &str = "AsInRedis";
+pub(crate) const NAME: &str = "AsInRedis";
 
 /// Compares the records that a replica holds of a key with what its view shows.
 pub(super) fn check_view(
@@ -28,8 +28,8 @@ pub(super) fn check_view(
     if said != *shown {
         let who = partition.who(node);
         let key = key.name.escape_ascii();
-        let shown = Described(shown);
-        let said = Described(&said);
+        let shown = Described(shown.as_ref());
+        let said = Described(said.as_ref());
         found.report(NAME, || format!("{who}: \"{key}\" shows `{shown}` instead of `{said}`"));
     }
 }
@@ -38,18 +38,18 @@ pub(super) fn check_view(
 pub(super) fn check_command(
     words: &[&str],
     now: WallTime,
-    (before, after): (&Option<Shown>, &Option<Shown>),
+    (before, after): (Option<&Shown>, Option<&Shown>),
     found: &mut Violations,
 ) {
-    let wanted = match apply(before.as_ref(), words, now) {
+    let wanted = match apply(before, words, now) {
         Ok(wanted) => wanted.and_then(|shown| shown.at(now)),
-        Err(Stop::Fails) => before.clone(),
+        Err(Stop::Fails) => before.cloned(),
         Err(Stop::Unknown) => return,
     };
-    if wanted != *after {
+    if wanted.as_ref() != after {
         let before = Described(before);
         let after = Described(after);
-        let wanted = Described(&wanted);
+        let wanted = Described(wanted.as_ref());
         found.report(NAME, || {
             let command = show_words(words.iter().map(|word| word.as_bytes()));
             format!("`{command}` turns `{before}` into `{after}` instead of `{wanted}`")
@@ -156,7 +156,7 @@ mod tests {
             (&["ZADD k 1 m", "PEXPIRE k 7", "ZREM k m", "ZINCRBY k 4 m"], "a zset [m=4]"),
             (&["SET k v", "DEL k", "PERSIST k"], "nothing"),
         ] {
-            assert_eq!(Described(&after(lines)).to_string(), wanted, "{lines:?}");
+            assert_eq!(Described(after(lines).as_ref()).to_string(), wanted, "{lines:?}");
         }
     }
 
@@ -165,9 +165,9 @@ mod tests {
         let old = after(&["SET k 1"]);
         let new = after(&["SET k 2"]);
         let found = &mut <_>::default();
-        check_command(&["SET", "k", "2"], NOW, (&old, &new), found);
+        check_command(&["SET", "k", "2"], NOW, (old.as_ref(), new.as_ref()), found);
         assert_eq!(found.list(), []);
-        check_command(&["SET", "k", "2"], NOW, (&old, &old), found);
+        check_command(&["SET", "k", "2"], NOW, (old.as_ref(), old.as_ref()), found);
         assert_eq!(found.list()[0].checker, NAME);
     }
 

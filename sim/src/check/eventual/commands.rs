@@ -13,9 +13,9 @@ use crate::check::Moment;
 use crate::check::history::Reply;
 
 /// The names of keys that are set, and never deleted, begin with this.
-pub const KEPT: &str = "kept";
+pub(crate) const KEPT: &str = "kept";
 /// The names of keys in a keyspace whose kind may change begin with this. Each is set once.
-pub const OPEN: &str = "open";
+pub(crate) const OPEN: &str = "open";
 /// Values that are written only once begin with this.
 pub const UNIQUE: char = '#';
 
@@ -32,7 +32,7 @@ pub struct Sender {
 
 /// Names a command until its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CommandId(usize);
+pub(crate) struct CommandId(usize);
 
 #[derive(Debug)]
 struct Command {
@@ -57,30 +57,30 @@ pub(super) struct Commands {
 
 impl EventualCheckers {
     /// A client sends a command. Its words have one space between them.
-    pub fn sent(&mut self, at: Moment, sender: Sender, line: String) -> CommandId {
+    pub(crate) fn sent(&mut self, at: Moment, sender: Sender, line: String) -> CommandId {
         self.commands.all.push(Command { sender, sent: at, line, increment: None });
         CommandId(self.commands.all.len() - 1)
     }
 
     /// A client is about to increment a counter. This chooses the command.
-    pub fn next_increment(&mut self, at: Moment, sender: Sender) -> CommandId {
+    pub(crate) fn next_increment(&mut self, at: Moment, sender: Sender) -> CommandId {
         let (number, line) = self.sums.next();
         self.commands.all.push(Command { sender, sent: at, line, increment: Some(number) });
         CommandId(self.commands.all.len() - 1)
     }
 
     /// The words of a command.
-    pub fn line(&self, id: CommandId) -> &str {
+    pub(crate) fn line(&self, id: CommandId) -> &str {
         &self.commands.all[id.0].line
     }
 
     /// A client has disconnected.
-    pub fn gone(&mut self, client: u32) {
+    pub(crate) fn gone(&mut self, client: u32) {
         self.commands.written.remove(&client);
     }
 
     /// An answer leaves a node. Call this after [`EventualCheckers::after_turn`] of that turn.
-    pub fn answered(&mut self, at: Moment, id: CommandId, reply: &Reply) {
+    pub(crate) fn answered(&mut self, at: Moment, id: CommandId, reply: &Reply) {
         self.found.at = at;
         let Command { sender, sent, increment, .. } = self.commands.all[id.0];
         let line = std::mem::take(&mut self.commands.all[id.0].line);

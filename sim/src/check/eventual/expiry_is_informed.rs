@@ -12,7 +12,7 @@ use super::sweeps::Sweep;
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "ExpiryIsInformed";
+pub(crate) const NAME: &str = "ExpiryIsInformed";
 
 /// A replica has swept what ended before a time.
 pub(super) fn check(

@@ -100,7 +100,7 @@ impl EventualCheckers {
                         let saved = backup.keys.get(place).cloned();
                         format!(
                             "a backup has `{}` as `{name}`, unlike its replica",
-                            Described(&saved)
+                            Described(saved.as_ref())
                         )
                     }),
                 }

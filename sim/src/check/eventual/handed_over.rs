@@ -13,7 +13,7 @@ use crate::check::cluster_view::Violations;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "HandedOver";
+pub(crate) const NAME: &str = "HandedOver";
 
 /// A node deletes its replica, and its ring has this row.
 pub(super) fn check(partition: &Partition, node: NodeId, row: RowState, found: &mut Violations) {

@@ -18,7 +18,7 @@ use crate::check::cluster_view::Violations;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "LastWriteWins";
+pub(crate) const NAME: &str = "LastWriteWins";
 
 /// A command that replaces a key or keyspace was sent at some moment, and is answered now.
 pub(super) fn answered(partition: &Partition, place: &Place, sent: Moment, found: &mut Violations) {

@@ -10,7 +10,7 @@ use super::partition::Partition;
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "MergeIsComplete";
+pub(crate) const NAME: &str = "MergeIsComplete";
 
 /// A replica has merged the summary that a source sent with this actor and last index.
 pub(super) fn check(

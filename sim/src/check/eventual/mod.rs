@@ -4,17 +4,17 @@
 //! they keep all states that it has had, and know which one is on its disk. So most promises are
 //! checked in the turn in which they are made.
 
-pub mod as_in_redis;
-pub mod expiry_is_informed;
-pub mod handed_over;
-pub mod last_write_wins;
-pub mod merge_is_complete;
-pub mod no_false_miss;
-pub mod no_late_write;
-pub mod no_resurrection;
-pub mod nothing_lost;
-pub mod one_type;
-pub mod sums;
+pub(crate) mod as_in_redis;
+pub(crate) mod expiry_is_informed;
+pub(crate) mod handed_over;
+pub(crate) mod last_write_wins;
+pub(crate) mod merge_is_complete;
+pub(crate) mod no_false_miss;
+pub(crate) mod no_late_write;
+pub(crate) mod no_resurrection;
+pub(crate) mod nothing_lost;
+pub(crate) mod one_type;
+pub(crate) mod sums;
 
 mod clock;
 mod commands;
@@ -59,14 +59,15 @@ use replica::RowState;
 use sums::Sums;
 use sweeps::Sweep;
 
-pub use commands::{CommandId, KEPT, OPEN, Sender, UNIQUE};
+pub(crate) use commands::{CommandId, KEPT, OPEN};
+pub use commands::{Sender, UNIQUE};
 pub(crate) use from_one_replica::EventualBackup;
 pub(crate) use limits::SweepLimits;
 pub use shown::Shown;
 
 /// All checkers of eventual keyspaces. Each hook says when to call it.
 #[derive(Debug, Default)]
-pub struct EventualCheckers {
+pub(crate) struct EventualCheckers {
     found: Violations,
     /// The eventual keyspaces of the newest ring, and their partitions.
     keyspaces: KeyspaceSet,
@@ -83,7 +84,7 @@ pub struct EventualCheckers {
 
 impl EventualCheckers {
     /// All violations so far, in order.
-    pub fn violations(&self) -> &[Violation] {
+    pub(crate) fn violations(&self) -> &[Violation] {
         self.found.list()
     }
 
@@ -92,7 +93,7 @@ impl EventualCheckers {
     }
 
     /// An engine has been recovered, and has not taken a turn yet.
-    pub fn recovered(&mut self, at: Moment, node: NodeId, engine: &Engine) {
+    pub(crate) fn recovered(&mut self, at: Moment, node: NodeId, engine: &Engine) {
         self.begin(at, node, engine);
         for view in engine.eventual_views() {
             let new = Observed::of(&view, engine.ring(), &<_>::default(), at);
@@ -101,7 +102,7 @@ impl EventualCheckers {
     }
 
     /// An engine has finished a turn, and its outputs have not been carried out yet.
-    pub fn after_turn(&mut self, at: Moment, node: NodeId, engine: &Engine, out: &Outputs) {
+    pub(crate) fn after_turn(&mut self, at: Moment, node: NodeId, engine: &Engine, out: &Outputs) {
         if !self.begin(at, node, engine) {
             return;
         }
@@ -153,28 +154,28 @@ impl EventualCheckers {
     }
 
     /// A command has run alone in a turn, and has turned its first key from one value into another.
-    pub fn ran(
+    pub(crate) fn ran(
         &mut self,
         id: CommandId,
         now: WallTime,
         before: Option<Shown>,
-        after: &Option<Shown>,
+        after: Option<&Shown>,
     ) {
         let line = self.line(id).to_owned();
         let before = before.and_then(|shown| shown.at(now));
         let words: Vec<_> = line.split(' ').collect();
-        as_in_redis::check_command(&words, now, (&before, after), &mut self.found);
+        as_in_redis::check_command(&words, now, (before.as_ref(), after), &mut self.found);
     }
 
     /// A node's process has ended, for any reason.
-    pub fn stopped(&mut self, at: Moment, node: NodeId) {
+    pub(crate) fn stopped(&mut self, at: Moment, node: NodeId) {
         for partition in self.partitions.values_mut() {
             partition.replica_mut(node).stop(at);
         }
     }
 
     /// A fault has taken bytes that a node had reported as durable, or the node never returns.
-    pub fn disk_lost(&mut self, at: Moment, node: NodeId) {
+    pub(crate) fn disk_lost(&mut self, at: Moment, node: NodeId) {
         for partition in self.partitions.values_mut() {
             partition.lose_disk(node, at);
         }
@@ -182,7 +183,7 @@ impl EventualCheckers {
 
     /// The faults have ended, and the target of a partition should have converged. `target`: its
     /// running nodes, each with its view.
-    pub fn at_end(&mut self, at: Moment, id: PartitionId, target: &[(NodeId, &Store)]) {
+    pub(crate) fn at_end(&mut self, at: Moment, id: PartitionId, target: &[(NodeId, &Store)]) {
         self.found.at = at;
         let (Some(partition), Some(&(node, view))) = (self.partitions.get(&id), target.first())
         else {
@@ -206,7 +207,7 @@ impl EventualCheckers {
     }
 
     /// The run is over. Checks the writes of keyspaces whose kind has changed.
-    pub fn check_kinds(&mut self) {
+    pub(crate) fn check_kinds(&mut self) {
         for set in self.commands.open.iter().filter(|set| self.keyspaces.has(set.place.keyspace)) {
             for id in self.partitions_of(&set.place) {
                 kind_change::check(&self.partitions[&id], set, &mut self.found);

@@ -11,7 +11,7 @@ use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "NoFalseMiss";
+pub(crate) const NAME: &str = "NoFalseMiss";
 
 /// A read of a key that is never deleted was sent at some moment, and has found nothing.
 pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &mut Violations) {

@@ -17,7 +17,7 @@ use crate::excuse::Excuse;
 use crate::trace::show_bytes;
 
 /// The name in violations.
-pub const NAME: &str = "NoLateWrite";
+pub(crate) const NAME: &str = "NoLateWrite";
 
 /// Checks a batch. `answered`: the values of the SETs that are answered, of which each is unique.
 pub(super) fn check(

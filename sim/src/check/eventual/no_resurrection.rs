@@ -16,7 +16,7 @@ use crate::check::cluster_view::Violations;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "NoResurrection";
+pub(crate) const NAME: &str = "NoResurrection";
 
 /// Checks the new state of a replica.
 pub(super) fn check(partition: &Partition, node: NodeId, new: &State, found: &mut Violations) {

@@ -19,7 +19,7 @@ use crate::check::cluster_view::Violations;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "NothingLost";
+pub(crate) const NAME: &str = "NothingLost";
 
 /// Checks the new state of a replica.
 pub(super) fn check(partition: &mut Partition, node: NodeId, new: &State, found: &mut Violations) {

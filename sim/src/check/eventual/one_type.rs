@@ -9,7 +9,7 @@ use super::partition::Partition;
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
-pub const NAME: &str = "OneType";
+pub(crate) const NAME: &str = "OneType";
 
 /// Checks the records that a replica holds of one key.
 pub(super) fn check(

@@ -41,7 +41,7 @@ impl Shown {
     }
 
     /// What a view shows at a time.
-    pub fn in_view(view: &Store, key: Key<'_>, now: WallTime) -> Option<Self> {
+    pub(crate) fn in_view(view: &Store, key: Key<'_>, now: WallTime) -> Option<Self> {
         let value = view.get(key)?;
         let kind = value.content.value_type();
         let element = |item: &[u8]| match kind {
@@ -126,7 +126,7 @@ pub(super) fn integer(bytes: &[u8]) -> Option<i64> {
 }
 
 /// A key for messages.
-pub(super) struct Described<'a>(pub(super) &'a Option<Shown>);
+pub(super) struct Described<'a>(pub(super) Option<&'a Shown>);
 
 impl fmt::Display for Described<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -15,7 +15,7 @@ use crate::check::cluster_view::Violations;
 use crate::excuse::Excuse;
 
 /// The name in violations.
-pub const NAME: &str = "Sums";
+pub(crate) const NAME: &str = "Sums";
 
 /// The increments of one counter. Their sum fits into a score.
 const DIGITS: usize = 24;

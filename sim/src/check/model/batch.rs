@@ -17,7 +17,7 @@ pub struct Forwarded {
 }
 
 /// The operations of an entry that is a whole batch; empty for other entries.
-pub fn body_of(entry: &[u8]) -> &[u8] {
+pub(crate) fn body_of(entry: &[u8]) -> &[u8] {
     const BATCH: u8 = 2;
     const HEADER: usize = 9;
     const SYNCED: u8 = 128;
@@ -29,7 +29,7 @@ pub fn body_of(entry: &[u8]) -> &[u8] {
 }
 
 /// Visits the operations in the body of a batch, each with the offset of its end.
-pub fn each(
+pub(crate) fn each(
     body: &[u8],
     mut visit: impl FnMut(Option<Forwarded>, &[u8], usize),
 ) -> Result<(), Malformed> {
@@ -58,7 +58,7 @@ pub fn each(
 
 /// The keys that an operation evicts, each with its keyspace and version; `None` for other
 /// operations.
-pub fn evicted(operation: &[u8]) -> Option<Vec<(Place, u64)>> {
+pub(crate) fn evicted(operation: &[u8]) -> Option<Vec<(Place, u64)>> {
     const EVICT: u8 = 5;
     let mut reader = Reader::new(operation.strip_prefix(&[EVICT])?);
     let mut keys = Vec::new();

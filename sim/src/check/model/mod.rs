@@ -8,4 +8,4 @@ pub(crate) mod notifications;
 pub(crate) mod permissions;
 pub mod register_model;
 pub(crate) mod search;
-pub mod wall_clocks;
+pub(crate) mod wall_clocks;

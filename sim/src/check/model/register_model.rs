@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use crate::check::history::{Kind, Operation, Reply};
 
-/// A value of the key, by number; [`NOTHING`] if the key does not exist.
+/// A value of the key, by number; `NOTHING` if the key does not exist.
 pub type State = u32;
 
 /// The key does not exist.
-pub const NOTHING: State = 0;
+pub(crate) const NOTHING: State = 0;
 
 /// One operation, with its values replaced by numbers.
 #[derive(Clone, Copy, Debug)]
-pub struct Step {
+pub(crate) struct Step {
     kind: Kind,
     argument: State,
     number: i64,
@@ -23,22 +23,22 @@ pub struct Step {
 impl Step {
     /// Whether its effect and answer do not depend on the state before. `open`: it has no known
     /// answer.
-    pub fn is_blind(&self, open: bool) -> bool {
+    pub(crate) fn is_blind(&self, open: bool) -> bool {
         self.kind == Kind::Set || open && matches!(self.kind, Kind::GetSet | Kind::Delete)
     }
 
     /// Whether it never changes anything.
-    pub fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         self.kind.is_read()
     }
 
     /// The increment of a counter operation.
-    pub fn summand(&self) -> Option<i64> {
+    pub(crate) fn summand(&self) -> Option<i64> {
         (self.kind == Kind::Increment).then_some(self.number)
     }
 
     /// Whether its answer fits this state, and it does not change it.
-    pub fn only_looks(&self, state: State) -> bool {
+    pub(crate) fn only_looks(&self, state: State) -> bool {
         match self.kind {
             Kind::Get | Kind::GetStale => self.expect == Expect::Is(state),
             Kind::Delete => state == NOTHING && self.expect == Expect::Integer(0),
@@ -61,7 +61,7 @@ enum Expect {
 
 /// All values of one key, numbered.
 #[derive(Debug)]
-pub struct RegisterModel {
+pub(crate) struct RegisterModel {
     values: Vec<Vec<u8>>,
     numbers: BTreeMap<Vec<u8>, State>,
 }
@@ -74,7 +74,7 @@ impl Default for RegisterModel {
 
 impl RegisterModel {
     /// Converts an operation.
-    pub fn read(&mut self, operation: &Operation) -> Step {
+    pub(crate) fn read(&mut self, operation: &Operation) -> Step {
         let expect = match &operation.reply {
             _ if !operation.is_known() => Expect::Anything,
             Reply::Ok => Expect::Ok,
@@ -89,7 +89,7 @@ impl RegisterModel {
     }
 
     /// The state after an operation; `None` if its answer does not fit.
-    pub fn apply(&mut self, state: State, step: &Step) -> Option<State> {
+    pub(crate) fn apply(&mut self, state: State, step: &Step) -> Option<State> {
         let there = state != NOTHING;
         let (after, says) = match step.kind {
             Kind::Get | Kind::GetStale => (state, Expect::Is(state)),

@@ -12,14 +12,14 @@ const TOLERANCE_MS: i64 = 2;
 
 /// The wall clocks of all nodes, as their engines read them.
 #[derive(Debug, Default)]
-pub struct Clocks {
+pub(crate) struct Clocks {
     /// By node: each offset from virtual time, and since when it was valid. The oldest comes first.
     ahead: [Vec<(Moment, i64)>; MOST_NODES],
 }
 
 impl Clocks {
     /// An engine has read its clock.
-    pub fn shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
+    pub(crate) fn shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         let ahead = wall.0.cast_signed() - milliseconds(at);
         let known = &mut self.ahead[node.0 as usize - 1];
         let moved = known.last().map_or(i64::MAX, |(_, before)| (ahead - before).abs());
@@ -29,7 +29,7 @@ impl Clocks {
     }
 
     /// By how many milliseconds clocks have ever differed, from each other or from themselves.
-    pub fn spread(&self) -> u64 {
+    pub(crate) fn spread(&self) -> u64 {
         let offsets = || self.ahead.iter().flatten().map(|(_, ahead)| *ahead);
         let least = offsets().min();
         let most = offsets().max();
@@ -39,7 +39,7 @@ impl Clocks {
     /// The latest time that the log can show at `to`, if it followed the wall clocks since `from`.
     /// Log time never stands still: after a clock is put back, it goes on from the latest time
     /// shown.
-    pub fn latest(&self, from: Moment, to: Moment) -> WallTime {
+    pub(crate) fn latest(&self, from: Moment, to: Moment) -> WallTime {
         WallTime((milliseconds(to) + self.offsets_since(from).end()).cast_unsigned())
     }
 

@@ -19,7 +19,7 @@ use crate::workload::eventual::commands::unique_value;
 use crate::workload::per_client::PerClient;
 
 /// The keyspaces of the workload. Only the second one is ever flushed.
-pub const KEYSPACES: [Keyspace; 2] = [Keyspace(8), Keyspace(9)];
+pub(crate) const KEYSPACES: [Keyspace; 2] = [Keyspace(8), Keyspace(9)];
 /// A client writes in this keyspace while the operator changes its kind.
 const CHANGING: Keyspace = Keyspace(10);
 /// The longest pause of that client.

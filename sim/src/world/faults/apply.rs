@@ -124,7 +124,7 @@ impl World {
     }
 
     /// Shuts a node down gracefully: it transfers its leaderships first. Then it starts again.
-    pub fn retire_and_restart(&mut self, node: usize) {
+    pub(crate) fn retire_and_restart(&mut self, node: usize) {
         self.retire(node);
         self.begin(Effect::Retiring(node, self.machines.now + 2_000 * MS), 10 * MS);
     }

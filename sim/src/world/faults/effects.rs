@@ -105,12 +105,12 @@ impl World {
     }
 
     /// Drops the messages of one kind, such as `AskRing`.
-    pub fn lose_kind(&mut self, kind: &str) {
+    pub(crate) fn lose_kind(&mut self, kind: &str) {
         self.machines.drop_kind = DropKind::Named(kind.to_owned());
     }
 
     /// Ends all effects on links.
-    pub fn heal_links(&mut self) {
+    pub(crate) fn heal_links(&mut self) {
         self.machines.drop_kind = DropKind::Off;
         self.effects.active.retain(|active| {
             !matches!(

@@ -71,7 +71,7 @@ enum State {
 
 impl Engine {
     /// Whether a client that is being closed has asked for an RDB file by SYNC, and may have it.
-    pub fn owes_rdb_file(&self, client: ClientId) -> bool {
+    pub(crate) fn owes_rdb_file(&self, client: ClientId) -> bool {
         let client = self.shared.sessions.client(client);
         client.is_some_and(|client| client.connection.rdb == RdbRequest::Granted)
     }

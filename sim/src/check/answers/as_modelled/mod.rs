@@ -6,7 +6,7 @@
 //! each log commits. A write must get the answer that the model gave there, and a read that of some
 //! step while its client waited. A client's commands on a key take effect in order.
 //!
-//! It judges every client that has selected one of the [`KEYSPACES`], in a scenario too. For
+//! It judges every client that has selected one of the `KEYSPACES`, in a scenario too. For
 //! `searches`, the model also has the definitions of indexes and some keys of keyspace 0.
 //!
 //! Where the manual allows several effects and the log does not tell which, the model is *unsure*.
@@ -76,7 +76,7 @@ use waits::Waits;
 use writes::Writes;
 
 /// The name in violations.
-pub const NAME: &str = "AsModelled";
+pub(crate) const NAME: &str = "AsModelled";
 
 /// The name of a checker, and what it has found.
 pub type Finding = (&'static str, String);
@@ -99,25 +99,25 @@ const DOUBTS: [&str; 2] = ["PARTIAL", "UNKNOWN"];
 
 /// A command that waits for its answer.
 #[derive(Debug)]
-pub struct Sent {
+pub(crate) struct Sent {
     pub(crate) spec: Option<&'static Spec>,
     /// Its words, if the checker judges its client, or if it is a command on an index.
-    pub words: Option<Command>,
+    pub(crate) words: Option<Command>,
     pub(crate) at: Moment,
 }
 
 /// How a client reads.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Reader {
+pub(crate) struct Reader {
     /// The allowed staleness.
-    pub stale: Span,
+    pub(crate) stale: Span,
     /// Whether it uses cluster mode.
-    pub in_cluster_mode: bool,
+    pub(crate) in_cluster_mode: bool,
 }
 
 /// The logs of all partitions with their models, and the clients.
 #[derive(Debug)]
-pub struct AsModelled {
+pub(crate) struct AsModelled {
     /// The partitions so far, each set with the moment at which the next one took over.
     partitionings: Vec<(Partitioning, Moment)>,
     logs: BTreeMap<PartitionId, Log>,
@@ -142,7 +142,7 @@ pub struct AsModelled {
 
 impl AsModelled {
     /// A checker for a cluster that has not started.
-    pub fn new(partitioning: Partitioning) -> Self {
+    pub(crate) fn new(partitioning: Partitioning) -> Self {
         let log = |id| (id, Log::new(id, Some(partitioning)));
         Self {
             partitionings: vec![(partitioning, Moment(u64::MAX))],
@@ -179,13 +179,13 @@ impl AsModelled {
     }
 
     /// An engine has read its wall clock.
-    pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
+    pub(crate) fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.writes.unix_times.clock_shows(at, node, wall);
     }
 
     /// An engine has finished a turn, and its answers have not left yet. If `is_thorough`, all its
     /// replicas are compared with the model.
-    pub fn after_turn(
+    pub(crate) fn after_turn(
         &mut self,
         at: Moment,
         engine: &Engine,
@@ -258,7 +258,7 @@ impl AsModelled {
     }
 
     /// A client sends a command.
-    pub fn sent(&mut self, at: Moment, client: u32, words: &[&[u8]]) -> Sent {
+    pub(crate) fn sent(&mut self, at: Moment, client: u32, words: &[&[u8]]) -> Sent {
         let spec = spec_of(words);
         let is_modelled =
             |word: &[u8]| KEYSPACES.iter().any(|it| it.to_string().as_bytes() == word);
@@ -288,13 +288,13 @@ impl AsModelled {
     }
 
     /// A client has disconnected.
-    pub fn gone(&mut self, client: u32) {
+    pub(crate) fn gone(&mut self, client: u32) {
         let waits = self.sessions.remove(&client).into_iter().flat_map(|it| it.waits);
         self.writes.abandoned.extend(waits.flatten());
     }
 
     /// The answer to a command leaves a node.
-    pub fn answered(
+    pub(crate) fn answered(
         &mut self,
         (at, client): (Moment, u32),
         reader: Reader,

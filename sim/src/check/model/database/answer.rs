@@ -73,7 +73,7 @@ pub enum Shape {
 
 impl Answer {
     /// `+OK`.
-    pub const OK: Self = Self::Status("OK");
+    pub(crate) const OK: Self = Self::Status("OK");
 
     /// A string.
     pub fn bulk(bytes: impl AsRef<[u8]>) -> Self {
@@ -91,7 +91,7 @@ impl Answer {
     }
 
     /// All these rows, in any order.
-    pub fn unordered(rows: Vec<Vec<Self>>, shape: Shape) -> Self {
+    pub(crate) fn unordered(rows: Vec<Vec<Self>>, shape: Shape) -> Self {
         let count = rows.len();
         Self::Rows(rows, Order::Different(count), shape)
     }
@@ -101,12 +101,12 @@ impl Answer {
     }
 
     /// A string, or null.
-    pub fn maybe(bytes: Option<impl AsRef<[u8]>>) -> Self {
+    pub(crate) fn maybe(bytes: Option<impl AsRef<[u8]>>) -> Self {
         bytes.map_or(Self::Null, Self::bulk)
     }
 
     /// An array of strings.
-    pub fn strings(strings: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
+    pub(crate) fn strings(strings: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
         Self::array(strings.into_iter().map(Self::bulk))
     }
 
@@ -117,12 +117,12 @@ impl Answer {
     }
 
     /// A row for each string.
-    pub fn singles(strings: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<Vec<Self>> {
+    pub(crate) fn singles(strings: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<Vec<Self>> {
         strings.into_iter().map(|string| vec![Self::bulk(string)]).collect()
     }
 
     /// Any one of some strings, or null if there is none.
-    pub fn any_of(strings: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
+    pub(crate) fn any_of(strings: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
         let all: Vec<_> = strings.into_iter().map(Self::bulk).collect();
         if all.is_empty() { Self::Null } else { Self::OneOf(all) }
     }

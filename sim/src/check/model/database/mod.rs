@@ -114,7 +114,7 @@ pub struct Keys<'a> {
 }
 
 /// Whether the model has a command. A subcommand is written `container|name`.
-pub fn knows(name: &str) -> bool {
+pub(crate) fn knows(name: &str) -> bool {
     FAMILIES.into_iter().flatten().any(|(known, _)| *known == name)
 }
 
@@ -149,7 +149,7 @@ impl Database {
 }
 
 impl Keys<'_> {
-    /// Carries out a command whose number of arguments is right. Panics unless the model [`knows`]
+    /// Carries out a command whose number of arguments is right. Panics unless the model `knows`
     /// it.
     pub fn run(&mut self, name: &str, args: &[Bytes]) -> Answer {
         let command = FAMILIES.into_iter().flatten().find(|(known, _)| *known == name);

@@ -11,7 +11,7 @@ const FOOTER: usize = 10;
 pub(crate) const DOCUMENT: &[u8] = b"\x07\x81\x45\xE2\x52\x38\xDF\x91\x2C\x03\x05";
 
 /// The payload of a value. Panics for a stream.
-pub fn encode(value: &Value) -> Bytes {
+pub(crate) fn encode(value: &Value) -> Bytes {
     if let Some(text) = value.document_text() {
         // The mark that ends its fields looks like an empty string.
         return seal(DOCUMENT, &[text.clone(), Bytes::new()]);
@@ -35,7 +35,7 @@ pub fn encode(value: &Value) -> Bytes {
 }
 
 /// A payload with these first bytes, and these strings behind them.
-pub fn seal(start: &[u8], strings: &[Bytes]) -> Bytes {
+pub(crate) fn seal(start: &[u8], strings: &[Bytes]) -> Bytes {
     let mut bytes = start.to_vec();
     for string in strings {
         bytes.extend(length(string.len()).iter().chain(string));
@@ -46,13 +46,13 @@ pub fn seal(start: &[u8], strings: &[Bytes]) -> Bytes {
 }
 
 /// Whether the checksum of a payload is right.
-pub fn is_sealed(payload: &[u8]) -> bool {
+pub(crate) fn is_sealed(payload: &[u8]) -> bool {
     let parts = payload.split_last_chunk().filter(|_| payload.len() >= FOOTER);
     parts.is_some_and(|(bytes, sum)| checksum(bytes) == u64::from_le_bytes(*sum))
 }
 
 /// Whether DUMP writes a value in a plain form.
-pub fn is_plain(value: &Value) -> bool {
+pub(crate) fn is_plain(value: &Value) -> bool {
     match value {
         Value::Stream(_) => value.document_text().is_some(),
         Value::Hash(hash) => hash.values().all(|field| field.deadline.is_none()),

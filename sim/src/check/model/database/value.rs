@@ -177,7 +177,7 @@ impl Value {
     }
 
     /// The answer of TYPE.
-    pub fn type_name(&self) -> &'static str {
+    pub(crate) fn type_name(&self) -> &'static str {
         match self {
             Self::String(_) => "string",
             Self::List(_) => "list",
@@ -235,7 +235,7 @@ impl fmt::Display for Item {
 
 impl Item {
     /// The deadlines of the key and of its fields.
-    pub fn deadlines(&self) -> impl Iterator<Item = i64> {
+    pub(crate) fn deadlines(&self) -> impl Iterator<Item = i64> {
         let fields = Hash::of(&self.value).into_iter().flat_map(Hash::values);
         fields.filter_map(|field| field.deadline).chain(self.deadline)
     }
