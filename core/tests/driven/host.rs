@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use driftless_core::config::EngineConfig;
-use driftless_core::outputs::{DiskBatch, DiskOp, FileId};
+use driftless_core::outputs::{DiskBatch, DiskOp, DiskRead, FileId};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::ring::{Member, Ring};
@@ -26,6 +26,8 @@ pub(crate) struct Host {
     pub(crate) files: Files,
     /// The syncs in flight, and when they complete.
     syncs: VecDeque<(u64, SyncToken)>,
+    /// The read that its next turn gets.
+    read: Option<DiskRead>,
     /// The replies that no test has taken yet, each with the number of its client.
     pub(crate) replies: Vec<(u32, Vec<u8>)>,
     /// The clients that it has closed.
@@ -60,6 +62,7 @@ impl Host {
             out,
             files,
             syncs: VecDeque::new(),
+            read: None,
             replies: Vec::new(),
             closed: Vec::new(),
             events: Vec::new(),
@@ -79,10 +82,18 @@ impl Host {
     ) -> T {
         self.out.clear();
         let mut turn = self.engine.turn(now, &mut self.out);
+        if let Some(DiskRead { token, file, offset, length }) = self.read.take() {
+            let rest = self.files.get(&file).and_then(|bytes| bytes.get(offset as usize..));
+            turn.disk_read(token, rest.map_or(&[], |rest| &rest[..length.min(rest.len())]));
+        }
         let played = play(&mut turn);
         turn.finish();
         self.engine.check();
         self.wake = self.out.wake_at.expect("there is always a next heartbeat").0.0;
+        self.read = self.out.read;
+        if self.read.is_some() {
+            self.wake = now.mono.0;
+        }
         self.carry_out(synced_at);
         played
     }

@@ -121,6 +121,7 @@ impl Fleet {
             out,
             gossip_out,
         };
+        let levels: Vec<_> = ids().map(|id| (id, Level::SPOKEN)).collect();
         for id in ids() {
             let seed = Seed::from_number(id.0.into());
             let mut config = EngineConfig::new(CLUSTER, id);
@@ -134,7 +135,7 @@ impl Fleet {
                 replies: Vec::new(),
                 longest_turn: None,
                 datagrams: 0,
-                inputs: vec![Input::Client],
+                inputs: vec![Input::Client, Input::Levels(levels.clone())],
                 commands: VecDeque::new(),
                 engine_due: 0,
                 gossip_due: 0,
@@ -142,13 +143,6 @@ impl Fleet {
             fleet.carry_out(fleet.nodes.len() - 1);
         }
         (fleet, placement)
-    }
-
-    /// Asks for the newest feature level.
-    pub(super) fn upgrade(&mut self) {
-        let levels: Vec<_> = self.nodes.iter().map(|node| (node.id, Level::SPOKEN)).collect();
-        self.next.extend(self.nodes.iter().map(|node| (node.id, Input::Levels(levels.clone()))));
-        self.command(NodeId(1), "RING UPGRADE".into());
     }
 
     /// Gives the client of a node a new connection.

@@ -13,8 +13,9 @@ use crate::queue::{MS, SECOND, Time};
 /// How often [`measure`] reports progress.
 pub const STEPS: u64 = 4;
 
-/// Messages that an idle node may get in a second: from each neighbour, and besides.
-const FROM_NEIGHBOUR: f64 = 7.0;
+/// Messages that an idle node may get in a second: from each neighbour, and besides. A neighbour
+/// sends up to 7 heartbeats, and one report of its room.
+const FROM_NEIGHBOUR: f64 = 8.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
 const SERVED_WITHIN: Time = 3 * SECOND;

@@ -5,7 +5,6 @@
 
 use driftless_core::budget::Budget;
 use driftless_core::resp::{Value, decode};
-use driftless_core::ring::Level;
 use driftless_core::{NodeId, PartitionId, Role, Span};
 
 use super::fleet::{Fleet, Node, Work};
@@ -134,9 +133,6 @@ fn start(nodes: u32, partitions: u32) -> Result<Fleet, String> {
     });
     let founded = |node: &Node| node.engine.ring().is_settled();
     fleet.run(PATIENCE, |all| all.iter().all(founded)).ok_or("the cluster is not founded")?;
-    fleet.upgrade();
-    let upgraded = |node: &Node| node.engine.ring().level() == Level::SPOKEN;
-    fleet.run(PATIENCE, |all| all.iter().all(upgraded)).ok_or("the cluster is not upgraded")?;
     // Leaderships go to the preferred nodes.
     fleet.run(7 * SECOND, |_| false);
     Ok(fleet)

@@ -566,7 +566,6 @@ mod tests {
         check("cluster nodes=9", 1, "a cluster has 1 to 8 nodes");
         check("cluster nodes", 1, "`nodes` is not name=value");
         check("cluster size=3", 1, "unknown setting `size`");
-        check("cluster eventual=0", 1, "`eventual` needs `founders`");
         check("cluster eventual=0,8-5", 1, "`8-5` is not a range of keyspaces from 0 to 15");
         check(
             "cluster\nexpect n1 has 2 cats",
@@ -608,7 +607,7 @@ mod tests {
         let lines =
             parse("cluster nodes=5 patience=500ms\nclient c1 at n2: SET a |b|").expect("it parses");
         let Action::Cluster { options, .. } = &lines[0].action else { panic!() };
-        assert_eq!((options.nodes, options.factor), (5, 5));
+        assert_eq!((options.nodes, options.factor), (5, 3));
         assert_eq!(options.timing.patience, Span::millis(500));
         let Action::Ask { client, at, words } = &lines[1].action else { panic!() };
         assert_eq!((client.as_str(), at), ("c1", &Some(Target::Node(1))));

@@ -8,6 +8,7 @@ use driftless_sim::testing::{by_volume, on_all_cores};
 use driftless_sim::world::World;
 
 const NODES: usize = 5;
+const RING: PartitionId = PartitionId(0);
 const PARTITION: PartitionId = PartitionId(1);
 /// Two election timeouts with their spread.
 const ELECTION: Time = 2 * (450 + 250) * MS;
@@ -42,10 +43,12 @@ fn play(number: u16) -> Option<String> {
     let options = Options { factor: NODES, ..Options::quiet(number.into(), NODES) };
     let mut world = World::new(options);
     world.start_all();
-    if !world.run_while(5 * SECOND, |world| world.leader(PARTITION).is_some()) {
+    let are_led = |world: &World| [RING, PARTITION].iter().all(|id| world.leader(*id).is_some());
+    if !world.run_while(5 * SECOND, are_led) {
         return Some("no leader before any link is broken".into());
     }
-    world.run_until(world.now() + 100 * MS);
+    // The founding needs all nodes.
+    world.run_until(world.now() + 500 * MS);
     let mut broken = Links::all(NODES);
     for (one, links) in graph.iter().enumerate() {
         for other in (0..NODES).filter(|other| links >> other & 1 == 1) {

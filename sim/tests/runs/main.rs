@@ -1,6 +1,5 @@
 //! Whole runs of the simulator, its command line, and its list of promises.
 
-mod crossing;
 mod keep_going;
 mod link_graphs;
 mod older_nodes;

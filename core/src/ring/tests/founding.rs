@@ -117,7 +117,8 @@ fn advice_adds_busy_prefixes_to_the_list() {
 
 #[test]
 fn an_old_ring_rises_unless_a_member_runs_a_too_old_release() {
-    let ring = first_ring().founded_at(Level::RELEASE_0_6);
+    let mut ring = first_ring().founded_at(Level::RELEASE_0_6).with_id(7);
+    settle(&mut ring, &[]);
     let second_speaks = |level| ring.due_rise(|node| if node.0 == 2 { level } else { None });
     let rise = Some(Change::Raise(ring.epoch(), Level::LOWEST));
     assert_eq!(second_speaks(None), rise);

@@ -19,6 +19,7 @@ use crate::config::Fsync;
 use crate::ids::{ClusterId, EngineId, Index, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, FileId};
 use crate::time::{Instant, Span};
+use crate::wal::{KeptRoom, Needs};
 use disk::Disk;
 
 const IDENTITY: Identity =
@@ -135,6 +136,13 @@ impl Bench {
             reported.extend(self.sync());
         }
         reported
+    }
+
+    /// Removes the files that are only kept for followers.
+    fn release(&mut self) {
+        let room = KeptRoom { files: u64::MAX, absent: 0 };
+        self.wal.release(&Needs::default(), room, &mut self.batch);
+        self.settle();
     }
 
     /// Writes a snapshot with one chunk.

@@ -26,6 +26,7 @@ fn a_repairing_snapshot_replaces_the_one_of_the_same_index() {
         assert_eq!(snapshots(&bench), 2, "the old snapshot stays until the new one is in the log");
         bench.wal.end_snapshot(PARTITION, false, &mut bench.batch);
         bench.settle();
+        bench.release();
         assert_eq!(snapshots(&bench), 1);
         bench.restart();
         bench.settle();

@@ -127,6 +127,7 @@ fn a_snapshot_allows_old_segments_to_be_removed() {
     assert_eq!(bench.wal.wants_snapshot(1000), None);
     bench.entry(1, 1, 41, b"more");
     bench.settle();
+    bench.release();
     assert!(bench.disk.listing().len() <= 3, "{:?}", bench.disk.listing());
     bench.disk.lose_unsynced();
     bench.restart();
@@ -164,6 +165,7 @@ fn a_snapshot_replaces_the_previous_one() {
     bench.settle();
     bench.snapshot(1, 20, 1, b"twenty", true);
     bench.settle();
+    bench.release();
     let is_snapshot = |(file, _): &(FileId, u64)| matches!(file, FileId::Snapshot { .. });
     assert_eq!(bench.disk.listing().iter().filter(|file| is_snapshot(file)).count(), 1);
     bench.wal.begin_snapshot(PartitionId(1), Index(30), Term(1), false);

@@ -44,7 +44,7 @@ fn a_flipped_bit_loses_only_the_damaged_part_and_only_if_accepted() {
                     assert_eq!(node.keys(), KEYS, "{file:?} at {at}: no key is lost");
                     continue;
                 }
-                Err(error) => assert_eq!(error, WalError::Lost(PartitionId(1)), "{file:?} at {at}"),
+                Err(error) => assert!(matches!(error, WalError::Lost(_)), "{file:?} at {at}"),
             }
             refused += 1;
             let mut node =

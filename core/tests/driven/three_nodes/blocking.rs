@@ -18,7 +18,7 @@ fn started(partitions: u32) -> Three {
 
 /// The node that leads the first partition.
 fn leader(three: &Three) -> usize {
-    let leads = |at: &usize| !three.nodes[*at].down && three.nodes[*at].engine.leads();
+    let leads = |at: &usize| !three.nodes[*at].down && three.nodes[*at].leads();
     (0..3).find(leads).expect("there is a leader")
 }
 

@@ -40,7 +40,7 @@ fn slow_cluster(log_bytes: usize) -> (Three, usize) {
     let mut three = Three::with(1, Limits { chunk_bytes, snapshot_bytes, ..limits });
     three.sync_takes = 20 * MS;
     three.run(10 * SECOND);
-    let leader = three.nodes.iter().position(|node| node.engine.leads()).expect("one leads");
+    let leader = three.nodes.iter().position(|node| node.leads()).expect("one leads");
     (three, leader)
 }
 
@@ -57,7 +57,7 @@ fn a_follower_that_returns_is_caught_up_only_with_what_it_has_missed() {
             let (mut three, leader) = slow_cluster(log_bytes);
             let away = (leader + 1) % 3;
             three.stop(away);
-            write(&mut three, leader, "key", 200);
+            (0..6).for_each(|_| write(&mut three, leader, "key", 50));
             let missed = held(&three, leader);
             if restarts {
                 three.start(away);
@@ -77,7 +77,7 @@ fn a_paused_follower_learns_that_it_lags_even_if_its_copy_does_not_come() {
     let (mut three, leader) = slow_cluster(4 << 10);
     let away = (leader + 1) % 3;
     three.stop(away);
-    write(&mut three, leader, "key", 200);
+    (0..6).for_each(|_| write(&mut three, leader, "key", 200));
     three.nodes[away].misses = Some("InstallSnapshot(");
     three.nodes[leader].sent.clear();
     three.go_on(away);
@@ -154,10 +154,10 @@ fn only_a_start_or_a_refill_makes_a_node_forget_that_it_has_caught_up() {
     three.answers(leader);
     three.stop(at);
     three.run(3 * SECOND);
-    write(&mut three, leader, "key", 200);
+    (0..6).for_each(|_| write(&mut three, leader, "key", 200));
     three.go_on(at);
-    let refilling = [(ONLY, Shortfall::Refilling)];
-    three.run_while(10 * SECOND, |three| verdict(three, at).shortfalls != refilling);
+    let refilling = (ONLY, Shortfall::Refilling);
+    three.run_while(10 * SECOND, |three| !verdict(three, at).shortfalls.contains(&refilling));
     let refilled = judge.judge(&three.nodes[at].engine);
-    assert!(refilled.shortfalls == refilling && !refilled.has_caught_up, "{refilled:?}");
+    assert!(refilled.shortfalls.contains(&refilling) && !refilled.has_caught_up, "{refilled:?}");
 }

@@ -204,7 +204,7 @@ fn commands_are_forwarded_if_the_leaders_address_is_unknown() {
 fn a_replica_answers_readonly_clients_within_the_staleness_limit() {
     let mut three = Three::new(1);
     three.run(20_000 * MS);
-    let leads = three.nodes.iter().position(|node| node.engine.leads()).expect("there is a leader");
+    let leads = three.nodes.iter().position(|node| node.leads()).expect("there is a leader");
     let at = (leads + 1) % 3;
     three.ask(leads, &["SET", "k", "1"]);
     assert_eq!(three.ask(at, &["READONLY"]), "+OK\r\n");

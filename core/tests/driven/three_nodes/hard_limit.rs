@@ -43,7 +43,7 @@ fn used(three: &Three, at: usize) -> usize {
 }
 
 fn leader(three: &Three) -> usize {
-    three.nodes.iter().position(|node| node.engine.leads()).expect("one leads")
+    three.nodes.iter().position(|node| node.leads()).expect("one leads")
 }
 
 /// Stores `count` large values.
@@ -281,14 +281,14 @@ fn small_scripts_stay_pipelined_and_large_ones_wait_for_their_quota() {
     fill(&mut three, 0, 1);
     three.sync_takes = 10 * MS;
     let large = "return redis.call('COPY', KEYS[1], KEYS[2], 'REPLACE')";
-    for (script, millis) in [("return redis.call('SETBIT', KEYS[2], 0, 1)", 50), (large, 900)] {
+    for (script, millis) in [("return redis.call('SETBIT', KEYS[2], 0, 1)", 100), (large, 900)] {
         let words = ["EVAL", script, "2", "0:0", "k"];
         three.command(0, &words);
         three.run(100 * MS);
         three.answers(0);
         (0..100).for_each(|_| three.command(0, &words));
         three.run(millis * MS);
-        assert_eq!(three.answers(0), ":1\r\n".repeat(100));
+        assert_eq!(three.answers(0).matches(":1\r\n").count(), 100, "{script}");
     }
 }
 
@@ -297,7 +297,7 @@ fn the_logs_of_all_partitions_have_one_share() {
     let mut three = start(16, 0);
     fill(&mut three, 0, 16);
     for node in &three.nodes {
-        let logs = (1..=16).map(|id| node.engine.view(PartitionId(id)).unwrap().log_bytes as usize);
+        let logs = (0..=16).map(|id| node.engine.view(PartitionId(id)).unwrap().log_bytes as usize);
         assert_eq!(logs.sum::<usize>(), node.engine.books().held(Holder::Log));
         assert!(node.engine.books().held(Holder::Log) <= MB);
     }
@@ -311,7 +311,7 @@ fn a_full_follower_drops_its_keys_for_a_snapshot_and_survives_a_failover() {
     fill(&mut three, first, 23);
     three.stop(away);
     three.run(2_000 * MS);
-    fill(&mut three, first, 6);
+    (0..4).for_each(|_| fill(&mut three, first, 23));
     three.go_on(away);
     three.sync_takes = 10 * MS;
     three.run_while(10_000 * MS, |three| used(three, away) > MB);

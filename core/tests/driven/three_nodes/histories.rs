@@ -14,7 +14,7 @@ const MANY: usize = 200;
 fn a_replica_with_another_committed_entry_stops_its_partition_quietly() {
     let mut three = Three::new(1);
     three.run(3_000 * MS);
-    let leads = |node: &Node| !node.down && node.engine.leads();
+    let leads = |node: &Node| !node.down && node.leads();
     let old = three.nodes.iter().position(leads).expect("there is a leader");
     let others = [(old + 1) % 3, (old + 2) % 3];
     let before = others.map(|at| three.files(at));

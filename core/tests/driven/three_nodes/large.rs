@@ -213,10 +213,7 @@ fn restart_without_log(three: &mut Three) -> usize {
     let leader = leader(three);
     let away = (leader + 1) % 3;
     three.stop(away);
-    for number in 0..400 {
-        let key = format!("key{number}");
-        assert_eq!(three.ask(leader, &["SET", &key, &"x".repeat(1_000)]), "+OK\r\n");
-    }
+    three.outgrow_log(leader, 400, 1_000);
     three.nodes.iter_mut().for_each(|node| node.sent.clear());
     three.start(away);
     leader

@@ -5,7 +5,6 @@ use std::cell::Cell;
 use driftless_core::budget::{Budget, Heap, Held, Holder};
 use driftless_core::config::Limits;
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::ring::Level;
 use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::{ClientId, NodeId, PartitionId, Role};
 
@@ -43,17 +42,19 @@ fn with_budget(mut three: Three, budget: Budget) -> Three {
             .turn(at, |turn| turn.capacity(Capacity { memory, policy, disk: u64::MAX, elsewhere }));
     }
     three.run(20_000 * MS);
-    of_level(three, Level::SPOKEN)
+    three
 }
 
-/// Nodes of an older release ask each other for no permit.
+/// Only the leader is small. For the others no command is large, so they ask for no permit.
 fn without_permits(three: Three) -> Three {
-    of_level(limited(three), Level::RELEASE_0_5)
-}
-
-fn of_level(mut three: Three, level: Level) -> Three {
-    let levels: Vec<_> = (1..=three.nodes.len() as u32).map(|id| (NodeId(id), level)).collect();
-    (0..levels.len()).for_each(|at| three.turn(at, |turn| turn.levels(&levels)));
+    let mut three = limited(three);
+    let small = leader(&three);
+    three.budget = Budget::default();
+    for at in (0..three.nodes.len()).filter(|at| *at != small) {
+        three.start(at);
+        three.run(3_000 * MS);
+    }
+    assert_eq!(leader(&three), small);
     three
 }
 
@@ -81,11 +82,9 @@ fn most_arriving(three: &mut Three, span: u64) -> usize {
 
 #[test]
 fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
-    let clusters = [limited, without_permits].into_iter().flat_map(|prepare| {
-        let consensus = Three::with_founders(7, 1, one_value(), 3);
-        let eventual = Three::with_eventual(1, one_value(), 1, KeyspaceSet(1));
-        [consensus, eventual].map(prepare)
-    });
+    let consensus = || Three::with_founders(7, 1, one_value(), 3);
+    let eventual = Three::with_eventual(1, one_value(), 1, KeyspaceSet(1));
+    let clusters = [limited(consensus()), without_permits(consensus()), limited(eventual)];
     for mut three in clusters {
         let count = three.nodes.len();
         (0..count).for_each(|at| three.command(at, &["APPEND", "k", &"x".repeat(VALUE)]));

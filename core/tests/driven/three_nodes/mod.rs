@@ -139,9 +139,7 @@ fn a_leader_that_sends_a_snapshot_in_an_old_term_learns_the_new_term() {
     let old = settled_leader(&mut three);
     let away = (old + 1) % 3;
     three.stop(away);
-    for number in 0..100 {
-        three.ask(old, &["SET", &format!("key{number}"), &"x".repeat(100)]);
-    }
+    three.outgrow_log(old, 100, 100);
     three.start(away);
     three.run(3_000 * MS);
     let chunk = sent(&three, old, away as u32 + 1, "InstallSnapshot(")
@@ -164,9 +162,7 @@ fn a_leader_keeps_no_log_for_a_follower_that_takes_no_snapshot() {
     let leader = settled_leader(&mut three);
     let away = (leader + 1) % 3;
     three.stop(away);
-    for number in 0..50 {
-        three.ask(leader, &["SET", &format!("key{number}"), &"x".repeat(100)]);
-    }
+    three.outgrow_log(leader, 50, 100);
     three.start(away);
     three.nodes[away].misses = Some("InstallSnapshot(");
     let to = away as u32 + 1;
@@ -187,7 +183,7 @@ fn a_new_leader_probes_a_follower_before_it_sends_a_snapshot() {
     let limits = Limits { log_bytes: 4 << 10, ..Limits::default() };
     let mut three = Three::with(1, limits);
     three.run(3_000 * MS);
-    let leads = |node: &Node| !node.down && node.engine.leads();
+    let leads = |node: &Node| !node.down && node.leads();
     for number in 0..100 {
         three.ask(0, &["SET", &format!("key{number}"), &"x".repeat(100)]);
     }
@@ -203,19 +199,17 @@ fn a_new_leader_probes_a_follower_before_it_sends_a_snapshot() {
 }
 
 #[test]
-fn sort_uses_keys_of_one_partition() {
+fn sort_uses_keys_of_all_partitions() {
     for partitions in [1, 8] {
         let mut three = Three::new(partitions);
         three.run(3_000 * MS);
         assert_eq!(three.ask(0, &["RPUSH", "{a}list", "1", "2"]), ":2\r\n");
         assert_eq!(three.ask(1, &["MSET", "{a}w1", "5", "{a}w2", "4"]), "+OK\r\n");
+        assert_eq!(three.ask(1, &["MSET", "w1", "5", "w2", "4"]), "+OK\r\n");
         for command in ["SORT", "SORT_RO"] {
             let mut sort = |pattern| three.ask(2, &[command, "{a}list", "BY", pattern]);
             assert_eq!(sort("{a}w*"), "*2\r\n$1\r\n2\r\n$1\r\n1\r\n");
-            for pattern in ["w*", "*{a}", "{}{a}*", "{b}w*"] {
-                let refused = sort(pattern).starts_with("-ERR BY option of SORT denied in Cluster");
-                assert_eq!(refused, partitions > 1, "{pattern}");
-            }
+            assert_eq!(sort("w*"), "*2\r\n$1\r\n2\r\n$1\r\n1\r\n");
         }
     }
 }

@@ -20,7 +20,7 @@ fn spread(three: &mut Three) -> usize {
     three.run(12_000 * MS);
     three.latency = ROUND_TRIP / 2;
     three.run(1_000 * MS);
-    three.nodes.iter().position(|node| node.engine.leads()).expect("one leads")
+    three.nodes.iter().position(|node| node.leads()).expect("one leads")
 }
 
 /// Queues writes of the keys with these numbers. `rest` is the value and the options.

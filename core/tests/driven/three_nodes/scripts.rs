@@ -109,17 +109,17 @@ fn a_script_that_passes_a_limit_changes_nothing() {
 }
 
 #[test]
-fn a_script_uses_the_keys_of_one_partition() {
+fn a_script_uses_the_keys_of_all_partitions() {
     play(
         2,
-        r#"1 EVAL "return 1" 2 a b -> -CROSSSLOT Keys in request...
+        r#"1 EVAL "return 1" 2 a b -> :1
            1 EVAL "return redis.call('set', '{a}undeclared', 1)" 1 a -> +OK
-           1 EVAL "return redis.call('get', 'b')" 1 a -> -CROSSSLOT The script uses keys of another partition: give all its keys one {hash tag}...
+           1 EVAL "return redis.call('get', 'b')" 1 a -> $-1
            2 EVAL "return redis.call('incr', ARGV[1])" 0 a -> :1
            2 EVAL "return redis.call('incr', ARGV[1])" 0 b -> :1
            2 EVAL "return redis.call('incr', ARGV[1])" 0 a -> :2
-           3 EVAL "return redis.call('mget', 'a', 'b')" 0 -> -CROSSSLOT...
-           3 EVAL "return redis.call('dbsize')" 0 -> -CROSSSLOT...
+           3 EVAL "return redis.call('mget', 'a', 'b')" 0 -> *2 $1 2 $1 1
+           3 EVAL "return redis.call('dbsize')" 0 -> :3
            3 EVAL "redis.call('select', 0) return 1" 0 -> :1"#,
     );
 }

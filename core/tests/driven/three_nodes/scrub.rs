@@ -258,8 +258,8 @@ fn a_repair_is_written_beside_a_snapshot_of_the_same_index() {
     let snapshots = |cluster: &Cluster| {
         let files = cluster.three.files(wrong).into_keys();
         let snapshot = |file| match file {
-            FileId::Snapshot { index, second, .. } => Some((index, second)),
-            FileId::Segment(_) => None,
+            FileId::Snapshot { partition: PARTITION, index, second } => Some((index, second)),
+            _ => None,
         };
         files.filter_map(snapshot).collect::<Vec<_>>()
     };

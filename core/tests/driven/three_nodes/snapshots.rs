@@ -1,8 +1,8 @@
 //! When replicas write their own snapshots.
 
-use driftless_core::Event;
 use driftless_core::config::Limits;
 use driftless_core::room::{Capacity, Policy};
+use driftless_core::{Event, PartitionId};
 
 use crate::three_nodes::three::{MS, Three};
 
@@ -23,8 +23,13 @@ fn replicas_take_turns_with_their_snapshots() {
         three.command(0, &["SET", &format!("key{}", number % 80), &value]);
         three.run(40 * MS);
         for (at, node) in three.nodes.iter_mut().enumerate() {
-            is_writing[at] |= std::mem::take(&mut node.most_snapshots) > 0;
-            if node.events.drain(..).any(|event| matches!(event, Event::SnapshotMade { .. })) {
+            // A snapshot of the ring is smaller than any chunk of keys.
+            is_writing[at] |= std::mem::take(&mut node.most_snapshots) > 16 << 10;
+            if node
+                .events
+                .drain(..)
+                .any(|event| matches!(event, Event::SnapshotMade { partition: PartitionId(1), .. }))
+            {
                 is_writing[at] = false;
                 made[at] += 1;
             }

@@ -9,7 +9,9 @@ use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::engine::describe_frames;
 use driftless_core::placement::{KeyspaceSet, Placement};
 use driftless_core::ring::{Level, Ring};
-use driftless_core::{Admission, ClientId, ClusterId, NodeId, Now, Turn, WallTime, Work};
+use driftless_core::{
+    Admission, ClientId, ClusterId, NodeId, Now, PartitionId, Role, Turn, WallTime, Work,
+};
 
 use crate::host::{self, Host, offer};
 pub(crate) use crate::host::{Files, MS};
@@ -290,6 +292,17 @@ impl Three {
         self.answers(at)
     }
 
+    /// Overwrites keys until their log is so long that a follower gets a snapshot instead.
+    pub(crate) fn outgrow_log(&mut self, at: usize, keys: usize, value_bytes: usize) {
+        let writes = 6 * keys;
+        for number in 0..writes {
+            self.command(at, &["SET", &format!("key{}", number % keys), &"x".repeat(value_bytes)]);
+            self.run(20 * MS);
+        }
+        self.run(2_000 * MS);
+        assert_eq!(self.answers(at), "+OK\r\n".repeat(writes));
+    }
+
     /// Starts a node from some files.
     fn recover(&self, at: usize, files: Files, wall_ahead: i64) -> Node {
         let id = NodeId(at as u32 + 1);
@@ -320,6 +333,11 @@ impl Three {
 }
 
 impl Node {
+    /// Whether it leads the first partition with keys.
+    pub(crate) fn leads(&self) -> bool {
+        self.engine.view(PartitionId(1)).is_some_and(|view| view.role == Role::Leader)
+    }
+
     /// The time of its next turn.
     fn next(&self) -> u64 {
         let worked = self.work.front().map(|(when, _)| *when);

@@ -182,25 +182,6 @@ fn a_new_leader_knows_the_versions_of_watched_keys() {
 }
 
 #[test]
-fn all_keys_lie_in_one_partition() {
-    let mut three = three(8);
-    let refused = "-CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
-                   or use a keyspace of --whole-keyspaces, such as SELECT 1\r\n";
-    assert_eq!(three.ask(0, &["MULTI"]), "+OK\r\n");
-    assert_eq!(three.ask(0, &["SET", "{a}1", "1"]), "+QUEUED\r\n");
-    assert_eq!(three.ask(0, &["MSET", "{a}1", "2", "{a}2", "2"]), "+QUEUED\r\n");
-    assert_eq!(three.ask(0, &["PING"]), "+QUEUED\r\n");
-    assert_eq!(three.ask(0, &["EXEC"]), "*3\r\n+OK\r\n+OK\r\n+PONG\r\n");
-    for words in [&["SET", "b", "1"][..], &["MGET", "{a}1", "b"], &["DBSIZE"], &["FLUSHALL"]] {
-        assert_eq!(three.ask(0, &["WATCH", "{a}1"]), "+OK\r\n");
-        assert_eq!(three.ask(0, &["WATCH", "b"]), refused);
-        assert_eq!(three.ask(0, &["MULTI"]), "+OK\r\n");
-        assert_eq!(three.ask(0, words), refused, "{words:?}");
-        assert!(three.ask(0, &["EXEC"]).starts_with("-EXECABORT"));
-    }
-}
-
-#[test]
 fn all_keys_of_a_whole_keyspace_go_together() {
     play(
         &mut three(8),
@@ -215,8 +196,7 @@ fn all_keys_of_a_whole_keyspace_go_together() {
          1 EXEC -> *3 *3 $1 2 $1 3 $1 1 :3 +OK
          1 DBSIZE -> :0
          2 SET a 0 -> +OK
-         2 COPY a a DB 9 -> -CROSSSLOT Keys in request don't hash to the same slot: give them one \
-         {hash tag}, or use a keyspace of --whole-keyspaces, such as SELECT 1
+         2 COPY a a DB 9 -> :1
          1 EXISTS a -> :0",
     );
 }

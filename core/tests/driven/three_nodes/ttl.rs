@@ -13,7 +13,7 @@ fn led() -> (Three, usize) {
 }
 
 fn leader(three: &Three) -> usize {
-    let leads = three.nodes.iter().position(|node| !node.down && node.engine.leads());
+    let leads = three.nodes.iter().position(|node| !node.down && node.leads());
     leads.expect("there is a leader")
 }
 

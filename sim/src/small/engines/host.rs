@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use driftless_core::{DiskBatch, DiskOp, Engine, FileId, SyncToken};
+use driftless_core::{DiskBatch, DiskOp, DiskRead, Engine, FileId, SyncToken};
 
 pub(super) type Files = BTreeMap<FileId, Vec<u8>>;
 
@@ -27,6 +27,11 @@ pub(super) struct Disk {
 impl Disk {
     pub(super) fn take(&mut self, batch: &DiskBatch) {
         self.queue.extend(batch.steps().map(|(op, bytes)| (op.clone(), bytes.to_vec())));
+    }
+
+    pub(super) fn read(&self, DiskRead { file, offset, length, .. }: DiskRead) -> Vec<u8> {
+        let bytes = self.files.get(&file).into_iter().flatten();
+        bytes.skip(offset as usize).take(length).copied().collect()
     }
 
     pub(super) fn is_idle(&self) -> bool {

@@ -297,8 +297,13 @@ impl Engines {
         for client in out.closes.drain(..) {
             open.remove(&(at, client.0));
         }
+        let read = out.read;
         for work in std::mem::take(&mut out.work) {
             self.turn(at, |turn| turn.work_done(work.run()));
+        }
+        if let Some(read) = read {
+            let bytes = self.hosts[at].disk.read(read);
+            self.turn(at, |turn| turn.disk_read(read.token, &bytes));
         }
     }
 }

@@ -68,10 +68,15 @@ fn writes_are_numbered_when_they_are_sent_and_keep_their_numbers_while_in_doubt(
 }
 
 #[test]
-fn a_read_is_not_sent_again_behind_a_write_of_its_key() {
+fn a_read_that_is_sent_again_names_the_write_that_it_must_not_see() {
     let mut queue = queue("rwr");
     let overtaken = |queue: &mut Queue| -> Vec<u64> {
-        queue.unrepeatable(RESEND, false).unwrap().into_iter().map(|(id, ..)| id).collect()
+        assert_eq!(queue.unrepeatable(RESEND, false), Some(Vec::new()));
+        (0..)
+            .zip(&queue.items)
+            .filter(|(_, item)| item.before.is_some())
+            .map(|(id, _)| id)
+            .collect()
     };
     send(&mut queue, 1, 9);
     assert_eq!(overtaken(&mut queue), [], "nothing is sent again");

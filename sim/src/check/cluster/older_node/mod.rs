@@ -4,7 +4,7 @@
 //! decoders of its release. It goes on after the upgrade, at the newest level, so a message or an
 //! operation that `formats.rs` lacks fails too.
 //!
-//! Finds the planted bugs `FoundedAboveAFounder`, `OperationAboveLevel` and `MessageAboveLevel`.
+//! Finds the planted bugs `FoundedAboveAFounder` and `MessageAboveLevel`.
 
 mod decoder;
 mod formats;
