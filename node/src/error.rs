@@ -4,7 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::link::LAST_RELEASE;
+/// The only other release that may share a cluster with this one.
+pub(crate) const LAST_RELEASE: &str = "0.7.0";
 
 /// The reason why a node cannot start or continue.
 #[derive(Debug, thiserror::Error)]

@@ -34,6 +34,8 @@ pub enum Obstacle {
     Leader,
     /// It has not got the ring or the users yet.
     Loading,
+    /// Its ring is of an earlier release, and has not risen yet.
+    Rise,
     /// It is about to stop.
     Stopping,
 }
@@ -157,7 +159,8 @@ impl<'r> Outlook<'r> {
         let mut without_leader: Vec<_> = lacking.map(|((id, _), _)| *id).collect();
         without_leader.sort_unstable();
 
-        let (serves, loaded) = if self.ring.eventual_keyspaces().has(keyspace) {
+        let is_eventual = self.ring.eventual_keyspaces().has(keyspace);
+        let (serves, loaded) = if is_eventual {
             let heard = engines.iter().any(|engine| engine.hears_eventual);
             (heard, engines.iter().all(|engine| engine.serves_eventual))
         } else {
@@ -168,6 +171,8 @@ impl<'r> Outlook<'r> {
         let is_cut_off = services.iter().all(|it| *it == Service::Impossible);
         let obstacle = if missing.is_empty() && self.is_beginning(engines) {
             Some(Obstacle::Leader)
+        } else if serves && loaded && is_founded && !is_eventual && !self.ring.is_ready() {
+            Some(Obstacle::Rise)
         } else if serves && loaded && (is_founded || services.contains(&Service::Seen)) {
             None
         } else if !missing.is_empty() && (!is_founded || is_cut_off || (serves && !loaded)) {
@@ -231,6 +236,9 @@ impl fmt::Display for Obstacle {
             }
             Self::Leader => f.write_str("waits for a leader"),
             Self::Loading => f.write_str("waits for the ring and the users"),
+            Self::Rise => f.write_str(
+                "waits for the upgrade of its data, during which no release before 0.7.0 may run",
+            ),
             Self::Stopping => f.write_str("stops"),
         }
     }
@@ -240,6 +248,26 @@ impl fmt::Display for Obstacle {
 mod tests {
     use super::Service::{Expected, Impossible, Missed, Seen};
     use super::*;
+    use crate::placement::{Placement, Site};
+    use crate::ring::{Change, Level};
+
+    #[test]
+    fn a_node_is_not_ready_before_its_ring_has_risen() {
+        let node = NodeId(1);
+        let placement = Placement::first(&[Site { node, weight: 100, zone: 0 }], 1, 1);
+        let mut ring = Ring::of_equals(&placement).founded_at(Level::RELEASE_0_6).with_id(7);
+        for id in [PartitionId::RING, PartitionId(1)] {
+            ring.apply(&Change::Reached(id, ring.row(id).epoch));
+        }
+        let replicas = Vec::from([(PartitionId(1), Condition::Led)]);
+        let engines = [Vitals { replicas, knows_users: true, ..Vitals::default() }];
+        let obstacle = |ring: &Ring| {
+            Outlook::new(node, ring, core::iter::empty()).health(&engines, Keyspace(0)).obstacle
+        };
+        assert_eq!(obstacle(&ring), Some(Obstacle::Rise));
+        ring.apply(&Change::Raise(ring.epoch(), Level::LOWEST));
+        assert_eq!(obstacle(&ring), None);
+    }
 
     #[test]
     fn a_node_serves_while_any_partition_has_a_leader() {

@@ -6,7 +6,8 @@
 //!
 //! The body ends with the level of the sender's ring, its eventual keyspaces, and the secret of the
 //! hashes if it has one. A node hangs up on a level that it does not speak, and this release names
-//! at least [`Level::LOWEST`]. So older ones never connect. Level 0 without a secret has no such end.
+//! at least [`Level::LOWEST`]. So older ones never connect. Level 0 without a secret has no such
+//! end.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,7 +20,7 @@ use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::LAST_RELEASE;
+use crate::error::LAST_RELEASE;
 use crate::net::{MAGIC, Stream};
 use crate::settings::{RingSummary, Shared};
 

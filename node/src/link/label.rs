@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The fifth byte of a datagram without a label is 1. A node that sends labels drops datagrams that
-//! lack its own. Their sender may be a member that has not learnt of the founding, or a founder that
-//! began apart. A handshake settles both cases. Before the founding, there are no labels, so
+//! lack its own. Their sender may be a member that has not learnt of the founding, or a founder
+//! that began apart. A handshake settles both cases. Before the founding, there are no labels, so
 //! an unknown sender needs a handshake too.
 
 use std::net::SocketAddr;

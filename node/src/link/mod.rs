@@ -53,7 +53,6 @@ pub use join::{Newcomer, Reason};
 pub(crate) use lookup::resolve_once;
 pub(crate) use membership::begin as first_membership;
 pub use order::found;
-pub(crate) use versions::LAST_RELEASE;
 pub use vetting::REMOVED;
 
 use crate::disk::Found;

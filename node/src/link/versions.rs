@@ -12,11 +12,10 @@ use super::admit::NO_NUMBER;
 use super::discovery::lock;
 use super::hello::HEAD_BYTES;
 use super::{Admission, Hello, HelloError, VERSION};
+use crate::error::LAST_RELEASE;
 use crate::net::{MAGIC, Stream};
 use crate::settings::{EventualKeyspaces, RingSummary, Shared};
 
-/// The only other release that may share a cluster with this one.
-pub(crate) const LAST_RELEASE: &str = "0.7.0";
 /// The log names at most this many pairs of a host and a version.
 const MOST_LOGGED: usize = 1_000;
 

@@ -159,6 +159,8 @@ fn files_and_links_exist() {
         let place = document.path.display();
         let folder = root().join(document.path.parent().unwrap_or(Path::new("")));
         for word in document.code().iter().flat_map(|code| code.split_whitespace()) {
+            // In TOML, a path may end a string and a list.
+            let word = word.trim_end_matches(['"', ']']);
             let is_path = FOLDERS.iter().any(|folder| word.starts_with(folder));
             let exists = || root().join(word).exists() || folder.join(word).exists();
             assert!(!is_path || exists(), "{place}: there is no `{word}`");

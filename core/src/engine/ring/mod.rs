@@ -285,9 +285,9 @@ pub(super) fn pass_on(ring: &Ring, context: &mut Context<'_>) {
 }
 
 impl Engine {
-    /// The level of the files that this engine has written, or asks to write. A driver that marks its
-    /// files with the level does so before it carries out the disk work of a turn. A high level in that
-    /// mark also shows that the node has had a ring.
+    /// The level of the files that this engine has written, or asks to write. A driver that marks
+    /// its files with the level does so before it carries out the disk work of a turn. A high level
+    /// in that mark also shows that the node has had a ring.
     #[inline]
     pub fn stored_level(&self) -> Level {
         let ring = self.ring.saving.as_ref().unwrap_or(&self.shared.ring);

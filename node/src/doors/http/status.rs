@@ -19,6 +19,7 @@ use super::{Authenticated, certificates, cluster, cut_off, eventual, indexes, lo
 use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::session::has_password;
+use crate::error::LAST_RELEASE;
 use crate::overview::{EventualOverview, NodeDetails, NodeFacts, NodeOverview, Overview, Report};
 use crate::status::MemberFacts;
 
@@ -359,6 +360,12 @@ fn problems(
             (Liveness::Left, _) => problems.push(format!("node {id} was stopped")),
         }
     }
+    for NodeOverview { node, facts, .. } in nodes {
+        if let Some(version) = facts.as_ref().map(|it| &it.version).filter(|it| is_too_old(it)) {
+            let advice = "which cannot share a cluster with this release: stop or upgrade it";
+            problems.push(format!("node {node} runs {version}, {advice}"));
+        }
+    }
     let facts = nodes.iter().filter_map(|node| node.facts.as_ref());
     let versions: BTreeSet<_> = facts.map(|facts| facts.version.as_str()).collect();
     if versions.len() > 1 {
@@ -366,6 +373,11 @@ fn problems(
         problems.push(format!("nodes run different versions: {}", versions.join(", ")));
     }
     problems
+}
+
+fn is_too_old(version: &str) -> bool {
+    let numbers = |it: &str| it.split('.').map(str::parse).collect::<Result<Vec<u32>, _>>();
+    matches!((numbers(version), numbers(LAST_RELEASE)), (Ok(theirs), Ok(last)) if theirs < last)
 }
 
 /// The problems of eventual partitions. Digests that differ are none, because writes are on their

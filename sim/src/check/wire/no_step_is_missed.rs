@@ -152,7 +152,11 @@ impl Leadership {
             if !append.has_entries || sends_snapshot {
                 continue;
             }
-            let goes_on = std::mem::take(&mut follower.needs_probe) && !append.asks_reply;
+            // Entries from a file leave as its read ends, perhaps before a reset of that turn.
+            let is_stored = append.previous < step.before().before;
+            let precedes_reset = is_stored && step.traffic.resets.contains(&node);
+            let is_probe = !precedes_reset && std::mem::take(&mut follower.needs_probe);
+            let goes_on = is_probe && !append.asks_reply;
             require!(!goes_on, "sends entries to node {} without a probe after a reset", node.0);
             let lowest = follower.lowest.map_or(self.inherited, |it| it.min(self.inherited));
             require!(

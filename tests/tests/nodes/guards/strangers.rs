@@ -197,9 +197,8 @@ fn a_caller_whose_gossip_never_settles_holds_a_founding_for_a_limited_time() {
     assert_eq!(name(&new, 0, "new"), "new");
 }
 
-/// Release 0.4 relies on this, because it never gives up a lower secret.
 #[test]
-fn founders_take_the_lower_secret_of_the_one_that_their_peers_lack() {
+fn a_founder_that_the_others_do_not_list_takes_their_higher_secret() {
     let mut cluster = Cluster::reserved(3);
     for at in 0..3 {
         let own = cluster.nodes_address(at);
@@ -210,14 +209,14 @@ fn founders_take_the_lower_secret_of_the_one_that_their_peers_lack() {
     let mut order = [0, 1, 2];
     order.sort_by_key(|at| hash_secret(&cluster, *at));
     let [unlisted, first, second] = order;
-    let lowest = hash_secret(&cluster, unlisted);
+    let theirs = hash_secret(&cluster, first);
     let peers = [first, second].map(|at| cluster.nodes_address(at));
     for at in [first, second, unlisted] {
         set_peers(&mut cluster, at, &peers);
         cluster.restart(at);
     }
     assert_eq!(name(&cluster, first, "one"), name(&cluster, unlisted, "two"));
-    assert_eq!(hash_secret(&cluster, first), lowest);
+    assert_eq!(hash_secret(&cluster, unlisted), theirs);
 }
 
 #[test]

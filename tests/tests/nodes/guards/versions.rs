@@ -26,7 +26,7 @@ fn handshake(version: u16) -> Vec<u8> {
     [&b"DRFT"[..], &version.to_le_bytes(), &[3, 0], b"abc", b"csum"].concat()
 }
 
-/// The `Hello` of a new node at a level, as release 0.1 would encode it at level 0.
+/// The `Hello` of a new node at a level.
 fn hello(level: Level) -> Vec<u8> {
     let shared = driftless::settings::Settings::check(&<_>::default()).unwrap().shared;
     let hello = Hello {
@@ -56,7 +56,6 @@ fn a_node_names_both_versions_once_for_each_that_it_meets() {
     let peers = [
         (handshake(4), "protocol 4".to_owned(), "upgrade that node"),
         (handshake(VERSION + 1), format!("protocol {}", VERSION + 1), "upgrade this node"),
-        (hello(Level::FIRST), "a release before 0.7.0".to_owned(), "upgrade that node"),
         (hello(later), format!("at level {}", later.0), "upgrade this node"),
     ];
     for (bytes, theirs, advice) in &peers {

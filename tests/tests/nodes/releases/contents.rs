@@ -13,7 +13,9 @@ use driftless_tests::ring;
 use redis::{Commands as _, Connection, FromRedisValue, RedisResult, Value, cmd};
 use sha1_smol::Sha1;
 
-use crate::releases::{KEYSPACES, NEWEST, RISEN, Unpacked, await_format, keys, load, open, run};
+use crate::releases::{
+    KEYSPACES, NEWEST, RISEN, Unpacked, await_format, keys, load, majority_first, open, run,
+};
 use crate::restore;
 
 /// The lists show a longer value by its hash.
@@ -39,7 +41,8 @@ pub(super) fn check_with(
         let notes = get(cluster.http_address(at), "/status").json()["notes"].to_string();
         assert_eq!(notes.contains("`driftless ring upgrade`"), level < NEWEST.0, "{notes}");
     };
-    let mut cluster = open(unpacked, nodes, flags, |cluster, at| check_node(cluster, at, RISEN));
+    let mut cluster =
+        open(unpacked, majority_first(nodes), flags, |cluster, at| check_node(cluster, at, RISEN));
     ring::change(&cluster, &["upgrade"]);
     (0..nodes).for_each(|at| cluster.kill(at));
     (0..nodes).for_each(|at| cluster.restart(at));

@@ -269,26 +269,29 @@ fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// Starts the nodes of a sample, and checks each. The last of three comes only once the others have
-/// risen and served all without it. Then all crash, and are checked again.
+/// Starts the nodes of a sample, and checks each. All but the `first` come only once those have
+/// risen and served all without them. Then all crash, and are checked again.
 fn open(
     unpacked: &Unpacked,
-    nodes: usize,
+    (nodes, first): (usize, usize),
     flags: &[&str],
     check: impl Fn(&Cluster, usize),
 ) -> Cluster {
     let mut cluster = Cluster::empty(Some(&unpacked.0));
     (0..nodes).for_each(|_| _ = cluster.reserve());
     cluster.set_founders(flags);
-    let majority = nodes / 2 + 1;
-    for group in [0..majority, majority..nodes] {
-        group.clone().for_each(|at| cluster.spawn(at));
-        group.for_each(|at| check(&cluster, at));
+    for wave in [0..first, first..nodes] {
+        wave.clone().for_each(|at| cluster.spawn(at));
+        wave.for_each(|at| check(&cluster, at));
     }
     (0..nodes).for_each(|at| cluster.kill(at));
     (0..nodes).for_each(|at| cluster.restart(at));
     check(&cluster, nodes - 1);
     cluster
+}
+
+fn majority_first(nodes: usize) -> (usize, usize) {
+    (nodes, nodes / 2 + 1)
 }
 
 fn await_format(cluster: &Cluster, at: usize, format: u32) {
@@ -298,9 +301,11 @@ fn await_format(cluster: &Cluster, at: usize, format: u32) {
     });
 }
 
-/// Like [`check_directories`], for directories of format 1.
+/// Like [`check_directories`], for directories of format 1. Their cluster is founded anew, which
+/// takes all nodes.
 fn check_migration(unpacked: &Unpacked, nodes: usize, expected: &str) {
-    let cluster = open(unpacked, nodes, &[], |cluster, at| {
+    let cluster = open(unpacked, (nodes, nodes), &[], |cluster, at| {
+        await_format(cluster, at, NEWEST.1);
         check_node(cluster, at, expected);
         assert!(cluster.data_dir(at).join("format-1/engine-0/segment-1.log").exists());
     });
@@ -310,8 +315,9 @@ fn check_migration(unpacked: &Unpacked, nodes: usize, expected: &str) {
 /// Starts a node on each of these directories of an archive, and compares all that they hold.
 fn check_directories(archive: &str, directories: &[&str], arguments: &[&str]) {
     let unpacked = Unpacked::new(archive, directories);
-    let cluster = open(&unpacked, directories.len(), arguments, |cluster, at| {
+    let cluster = open(&unpacked, majority_first(directories.len()), arguments, |cluster, at| {
         check_node(cluster, at, KEYS);
+        await_format(cluster, at, RISEN.1);
         let mut connection = connect(&cluster.url(at)).expect("the node takes connections");
         let events = cmd("CONFIG").arg(&["GET", "notify-keyspace-events"]).query(&mut connection);
         let (_, events): (String, String) = events.expect("CONFIG GET is answered");
@@ -333,7 +339,6 @@ fn check_write(mut cluster: Cluster, before: &str) {
 fn check_node(cluster: &Cluster, at: usize, expected: &str) {
     assert_eq!(keys(cluster, at), expected, "at node {}", at + 1);
     check_users(&mut connect(&cluster.url(at)).expect("the node takes connections"));
-    await_format(cluster, at, RISEN.1);
 }
 
 fn check_users(connection: &mut Connection) {

@@ -8,6 +8,7 @@ use crate::command::{CommandId, Scope};
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::eventual::is_founded;
+use crate::ids::NodeId;
 use crate::resp::Reply;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
@@ -57,23 +58,44 @@ pub(in crate::engine::clients) fn awaits_founding(context: &Context<'_>) -> bool
     !is_founded(context.ring) && !context.ring.is_for_newcomer()
 }
 
-/// The members that an engine does not hear while its ring is not ready.
+/// The members that an engine waits for while its ring is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine::clients) struct Missing {
     /// The lowest numbers. Each verdict has room for them, so they are short.
     first: [u16; MOST_NAMED],
     count: u16,
-    is_founded: bool,
+    awaited: Awaited,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaited {
+    /// Silent founders.
+    Founding,
+    /// Silent members, without which an old ring has no majority.
+    Rise,
+    /// Running members that are too old for the rise.
+    Stop,
 }
 
 impl Missing {
     #[cold]
     pub(in crate::engine::clients) fn of(context: &Context<'_>) -> Self {
         assert!(!context.ring.is_ready(), "a ready ring waits for nobody");
-        let is_founded = is_founded(context.ring);
-        let mut missing = Self { first: [0; MOST_NAMED], count: 0, is_founded };
+        let is_too_old = |node| context.peers.level(node).is_some_and(|it| it < Level::LOWEST);
+        let awaited = if !is_founded(context.ring) {
+            Awaited::Founding
+        } else if context.ring.nodes().any(is_too_old) {
+            Awaited::Stop
+        } else {
+            Awaited::Rise
+        };
+        let is_awaited = |node: &NodeId| match awaited {
+            Awaited::Founding | Awaited::Rise => !context.peers.alive(*node),
+            Awaited::Stop => is_too_old(*node),
+        };
+        let mut missing = Self { first: [0; MOST_NAMED], count: 0, awaited };
         let others = context.ring.nodes().filter(|it| *it != context.config.node);
-        for node in others.filter(|it| !context.peers.alive(*it)) {
+        for node in others.filter(is_awaited) {
             if let Some(place) = missing.first.get_mut(usize::from(missing.count)) {
                 *place = u16::try_from(node.0).unwrap_or(u16::MAX);
             }
@@ -84,12 +106,13 @@ impl Missing {
 
     /// Replies with an error of this code.
     pub(super) fn put(self, code: &str, reply: &mut Reply<'_>) {
-        let state = if self.is_founded {
-            "has yet to upgrade its data from an earlier release"
-        } else {
-            "is still being founded"
+        const OLD_DATA: &str = "has yet to upgrade its data from an earlier release";
+        let (state, end) = match self.awaited {
+            Awaited::Founding => ("is still being founded", ""),
+            Awaited::Rise => (OLD_DATA, ""),
+            Awaited::Stop => (OLD_DATA, " to stop running a release before 0.7.0"),
         };
-        reply.error_format(format_args!("{code} the cluster {state}{self}"));
+        reply.error_format(format_args!("{code} the cluster {state}{self}{end}"));
     }
 }
 

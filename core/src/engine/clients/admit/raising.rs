@@ -5,8 +5,8 @@
 //! cannot read. A member that is down counts with its last announcement: an older program could not
 //! connect.
 //!
-//! **Invariant: only `RING UPGRADE` asks for more than [`Level::LOWEST`].** A rise ends the way back
-//! to the previous release, so an operator decides on it.
+//! **Invariant: only `RING UPGRADE` asks for more than [`Level::LOWEST`].** A rise ends the way
+//! back to the previous release, so an operator decides on it.
 
 use alloc::format;
 use alloc::string::String;
