@@ -92,6 +92,8 @@ pub struct ReplicaState {
     pub damaged: bool,
     /// Leader: the followers that it does not count until they are repaired.
     pub damaged_followers: NodeSet,
+    /// Leader: the followers that get no entries, because their disks are full.
+    pub spared: NodeSet,
     /// Whether it knows that its keys are wrong.
     pub corrupt: bool,
     /// Digest of its keys, at `applied`.
@@ -125,6 +127,7 @@ impl ReplicaState {
             durable: view.durable,
             damaged: view.damaged,
             damaged_followers: view.damaged_followers().collect(),
+            spared: view.spared().collect(),
             corrupt: view.corrupt,
             within_entry: view.within_entry,
             digest: view.digest,
@@ -149,6 +152,7 @@ impl ReplicaState {
             durable: Index(0),
             damaged: false,
             damaged_followers: NodeSet(0),
+            spared: NodeSet(0),
             corrupt: false,
             digest: 0,
             within_entry: false,

@@ -2,7 +2,7 @@
 
 use driftless_core::PartitionId;
 use driftless_sim::network::Links;
-use driftless_sim::options::Options;
+use driftless_sim::options::{Elastic, Options};
 use driftless_sim::queue::{MS, SECOND, Time};
 use driftless_sim::testing::{by_volume, on_all_cores};
 use driftless_sim::world::World;
@@ -40,7 +40,8 @@ fn reaches(graph: Graph, node: usize, leader: usize) -> bool {
 /// Plays a run with only the links of `graph`. Returns what goes wrong, if anything.
 fn play(number: u16) -> Option<String> {
     let graph = graph(number);
-    let options = Options { factor: NODES, ..Options::quiet(number.into(), NODES) };
+    let elastic = Elastic { factor: Some(NODES), ..Elastic::default() };
+    let options = Options { factor: NODES, elastic, ..Options::quiet(number.into(), NODES) };
     let mut world = World::new(options);
     world.start_all();
     let are_led = |world: &World| [RING, PARTITION].iter().all(|id| world.leader(*id).is_some());

@@ -4,7 +4,7 @@
 //! cluster could refuse whatever it finds difficult. A fault counts only if it has hit a partition
 //! that the command needs.
 //!
-//! Finds: `GivesUpEarly`, `DeposedLeaderRefuses`, `HandedReadSeemsOvertaken`.
+//! Finds: `GivesUpEarly`, `DeposedLeaderRefuses`.
 
 use crate::excuse::Excuse;
 

@@ -18,7 +18,7 @@
 //! loses nothing.
 //!
 //! Finds: `VoteBeforeDurable`, `TermNotDurable`, `StaleVoteCounted`, `VotesTwice`, `QuorumIsHalf`,
-//! `LostDiskIsNew`, `SyncCreditedByIndex`, `SnapshotBeforeDurable`, `SnapshotVoidsNewer`,
+//! `SyncCreditedByIndex`, `SnapshotBeforeDurable`, `SnapshotVoidsNewer`,
 //! `ChecksumNotChained`, `DamageIsTorn`, `CacheTrusted`, `UnreadableIsTorn`, `ReportedUnwritten`,
 //! `SnapshotNotSynced`, `VoteNotSynced`.
 

@@ -199,7 +199,8 @@ impl Leadership {
         Ok(())
     }
 
-    /// The follower whose reply has just arrived keeps up, unless it needs entries from files.
+    /// The follower whose reply has just arrived keeps up, unless it needs entries from files, or
+    /// gets none for its full disk.
     fn spreads_commit(&mut self, step: &Step<'_>, sends_snapshot: bool) -> Result<(), String> {
         let old = step.before();
         let new = step.after();
@@ -220,7 +221,7 @@ impl Leadership {
                 || step.traffic.resets.contains(&node);
             // It has lost entries, or gets a copy instead of appends.
             let starts_over = matched < commit || (sends_snapshot && !is_new);
-            if is_told || is_disturbed || starts_over {
+            if is_told || is_disturbed || starts_over || new.spared.has(node) {
                 *owed = None;
                 continue;
             }
