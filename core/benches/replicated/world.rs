@@ -165,7 +165,8 @@ impl Node {
         for token in synced.drain(..) {
             turn.disk_synced(token);
         }
-        turn.levels(&Vec::from_iter((1..=NODES).map(|node| (NodeId(node), Level::SPOKEN))));
+        let levels: Vec<_> = (1..=NODES).map(|node| (NodeId(node), Level::SPOKEN)).collect();
+        turn.levels(&levels);
         for client in 0..CLIENTS {
             turn.client_opened(ClientId(client));
         }

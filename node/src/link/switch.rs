@@ -59,16 +59,15 @@ impl Links {
             if self.switch.begun.load(Ordering::Relaxed) {
                 return;
             }
+            let is_notice_due = looks == LOOKS_UNTIL_NOTICE && !self.screen().is_closed();
             match self.first_unproven(ring.nodes().collect()).await {
                 None if ring.epoch().0 > 0 => return,
-                None => (),
-                Some(_) if self.screen().is_closed() => (),
-                Some(NodeId(node)) if looks == LOOKS_UNTIL_NOTICE => tracing::warn!(
+                Some(NodeId(node)) if is_notice_due => tracing::warn!(
                     node,
                     "any process can still join, because a member does not prove the secret of the \
                      cluster: give it the secret, or remove it"
                 ),
-                Some(_) => (),
+                _ => (),
             }
         }
     }

@@ -33,7 +33,7 @@ pub(super) fn log_error(host: IpAddr, error: &HelloError) {
             log(host, &theirs, "upgrade this node");
         }
         HelloError::TooOld => {
-            log(host, &format!("a release before {LAST_RELEASE}"), "upgrade that node")
+            log(host, &format!("a release before {LAST_RELEASE}"), "upgrade that node");
         }
         HelloError::Io(_) | HelloError::Foreign | HelloError::Unproven => (),
     }

@@ -206,7 +206,7 @@ impl Crossing {
         }
         let is_wanted = clients.options.workload.atomic_multi_key;
         let ring = ring_of(client, clients);
-        let is_atomic = ring.is_some_and(|it| it.has_atomic_multi_key());
+        let is_atomic = ring.is_some_and(Ring::has_atomic_multi_key);
         let lacks_setting = is_wanted && !is_atomic && ring.is_some_and(|it| it.epoch().0 > 0);
         if lacks_setting && clients.machines.chances.workload.chance(1, 4) {
             return send_text(client, "RING SET atomic-multi-key yes", Awaited::Queued, clients);

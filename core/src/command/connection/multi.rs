@@ -37,7 +37,7 @@ pub struct Transaction {
     pub outdated: bool,
     /// Whether the users have changed since it began, so that EXEC checks the rights again.
     pub has_new_rights: bool,
-    /// Whether one of its commands [replicates](Spec::replicates).
+    /// Whether one of its commands replicates.
     pub replicates: bool,
     /// Whether one of its commands changes keys, users or the ring.
     needs_entry: bool,

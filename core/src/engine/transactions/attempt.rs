@@ -110,10 +110,10 @@ impl Attempt {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Instant> {
-        if !self.has_begun() {
-            self.batch.ask_for_excerpts(|id| partitions.replica(id).is_none());
-        } else {
+        if self.has_begun() {
             self.local.serve((self.id, &mut self.batch), partitions, context);
+        } else {
+            self.batch.ask_for_excerpts(|id| partitions.replica(id).is_none());
         }
         self.batch.address_leaders();
         self.locking_since.get_or_insert(context.now.mono);

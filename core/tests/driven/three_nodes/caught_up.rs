@@ -5,7 +5,7 @@ use driftless_core::engine::{Judge, Shortfall, Verdict, frames, kind_of_frame};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::{Index, NodeId, PartitionId};
 
-use crate::three_nodes::three::{Files, MS, Three};
+use crate::three_nodes::three::{Files, MS, Node, Three};
 
 const SECOND: u64 = 1_000 * MS;
 const ONLY: PartitionId = PartitionId(1);
@@ -40,7 +40,7 @@ fn slow_cluster(log_bytes: usize) -> (Three, usize) {
     let mut three = Three::with(1, Limits { chunk_bytes, snapshot_bytes, ..limits });
     three.sync_takes = 20 * MS;
     three.run(10 * SECOND);
-    let leader = three.nodes.iter().position(|node| node.leads()).expect("one leads");
+    let leader = three.nodes.iter().position(Node::leads).expect("one leads");
     (three, leader)
 }
 

@@ -8,7 +8,7 @@ use driftless_core::placement::slot_of;
 use driftless_core::resp::{Items, Value, decode};
 use driftless_core::{ClientId, NodeId};
 
-use super::three::{MS, Three};
+use super::three::{MS, Node, Three};
 
 /// Three nodes with clients in cluster mode. All nodes know each other's addresses.
 pub(crate) fn in_cluster_mode(partitions: u32) -> Three {
@@ -204,7 +204,7 @@ fn commands_are_forwarded_if_the_leaders_address_is_unknown() {
 fn a_replica_answers_readonly_clients_within_the_staleness_limit() {
     let mut three = Three::new(1);
     three.run(20_000 * MS);
-    let leads = three.nodes.iter().position(|node| node.leads()).expect("there is a leader");
+    let leads = three.nodes.iter().position(Node::leads).expect("there is a leader");
     let at = (leads + 1) % 3;
     three.ask(leads, &["SET", "k", "1"]);
     assert_eq!(three.ask(at, &["READONLY"]), "+OK\r\n");

@@ -7,7 +7,7 @@ use driftless_core::placement::KeyspaceSet;
 use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::{ClientId, Event, PartitionId};
 
-use crate::three_nodes::three::{MS, Three};
+use crate::three_nodes::three::{MS, Node, Three};
 
 const MB: usize = 1 << 20;
 const MAXMEMORY: usize = 12 * MB;
@@ -43,7 +43,7 @@ fn used(three: &Three, at: usize) -> usize {
 }
 
 fn leader(three: &Three) -> usize {
-    three.nodes.iter().position(|node| node.leads()).expect("one leads")
+    three.nodes.iter().position(Node::leads).expect("one leads")
 }
 
 /// Stores `count` large values.

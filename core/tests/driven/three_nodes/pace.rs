@@ -8,7 +8,7 @@ use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::store::{Store, Version};
 use driftless_core::{Key, Keyspace, PartitionId, WallTime};
 
-use crate::three_nodes::three::{MS, Three};
+use crate::three_nodes::three::{MS, Node, Three};
 
 const ROUND_TRIP: u64 = 70 * MS;
 const MB: usize = 1 << 20;
@@ -20,7 +20,7 @@ fn spread(three: &mut Three) -> usize {
     three.run(12_000 * MS);
     three.latency = ROUND_TRIP / 2;
     three.run(1_000 * MS);
-    three.nodes.iter().position(|node| node.leads()).expect("one leads")
+    three.nodes.iter().position(Node::leads).expect("one leads")
 }
 
 /// Queues writes of the keys with these numbers. `rest` is the value and the options.
