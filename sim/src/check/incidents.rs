@@ -36,6 +36,8 @@ struct Partition {
     applied: Index,
     /// The locks at its leader, and when they were first seen there.
     locks: Option<(Version, Moment)>,
+    /// The write of the latest locks that a leader has applied.
+    last_locks: Option<Version>,
     /// The end of that log at some moment, until it is applied.
     end: Option<(Index, Moment)>,
     /// The present locks, or the next ones, have entered the log after this.
@@ -171,7 +173,11 @@ impl Partition {
             self.sealed = (at, store.is_sealed());
         }
         let locks = store.get(LockSet::KEY).map(|value| value.version);
-        if is_overdue && (locks.is_some() || self.locks.is_some()) {
+        // Locks age from their proposal on. If their commit is late, they end in the same turn.
+        let last_locks = store.get(LockSet::LAST_BATCH).map(|value| value.version);
+        let has_locked = last_locks > self.last_locks;
+        self.last_locks = self.last_locks.max(last_locks);
+        if is_overdue && (has_locked || locks.is_some() || self.locks.is_some()) {
             self.stuck = at;
         }
         // A leader that has missed its successor may lack locks that still stand.

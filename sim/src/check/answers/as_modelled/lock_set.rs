@@ -16,6 +16,9 @@ pub(crate) struct LockSet(BTreeSet<u32>);
 impl LockSet {
     /// The hidden key with the locks of a store: a batch, a time and the hashes.
     pub(crate) const KEY: Key<'static> = Key { keyspace: Keyspace::SEAL, name: b"locks" };
+    /// The hidden key that changes with each batch that asks for locks.
+    pub(crate) const LAST_BATCH: Key<'static> =
+        Key { keyspace: Keyspace::IMPORTS, name: b"last batch" };
 
     /// The locks that an operation of a log asks for.
     pub(crate) fn of_operation(operation: &[u8]) -> Option<Self> {
