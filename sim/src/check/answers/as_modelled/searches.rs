@@ -154,7 +154,10 @@ fn states_since(log: &Log, since: Moment, awaits_locks: bool) -> Vec<&State> {
     let forks = log.forks.values().filter(is_recent);
     let lost = forks.flat_map(|fork| &fork.steps[fork.steps_since(since)]);
     let all = log.steps[steps].iter().chain(lost).map(|(_, state)| state);
-    all.chain(log.shortened_since(since)).collect()
+    // A write runs within a batch, between other transactions. No read sees those states.
+    let batches = log.finished.iter().rev().take_while(|it| !awaits_locks && it.until >= since);
+    let within = batches.flat_map(|batch| &batch.states);
+    all.chain(within).chain(log.shortened_since(since)).collect()
 }
 
 fn is_missing(got: &Value<'_>) -> bool {
