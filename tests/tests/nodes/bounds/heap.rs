@@ -1,6 +1,7 @@
 //! The last line of defence: a node watches what its allocator really holds.
 
 use std::io::{Read as _, Write as _};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 use driftless::answer::Answer;
@@ -32,6 +33,8 @@ fn survives_wrong_books(flag: &str) {
         _ = hoarder.stream.write_all(&commands);
         _ = hoarder.stream.read_exact(&mut [0; 200 * ":0\r\n".len()]);
         hoarders.push(hoarder);
+        let ballast = UnixStream::connect(cluster.data_dir(0).with_extension("ballast"));
+        assert_eq!(ballast.unwrap().read(&mut [0]).unwrap(), 0);
         assert_eq!(modest.call(&["INCR", "n"]), Answer::Integer(count.try_into().unwrap()));
     }
     assert!(cluster.most_memory(0) <= CAP as u64, "{} bytes", cluster.most_memory(0));
