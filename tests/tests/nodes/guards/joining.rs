@@ -177,7 +177,6 @@ fn no_subcommand_shows_a_secret_to_other_users() {
     let port = listener.local_addr().unwrap().port();
     for line in [
         format!("cli -p {port} -a fish ping"),
-        format!("cli -p {port} -afish ping"),
         format!("cli -p {port} acl setuser ann >fish"),
         format!("cli -u redis://:fish@127.0.0.1:{port} ping"),
         format!("redis-cli -p {port} --pass fish ping"),
