@@ -286,7 +286,8 @@ impl NodeStatus {
     pub(crate) fn update_ring(&self, ring: &Arc<Ring>) {
         let mut known = lock(&self.ring);
         if ring.epoch() > known.epoch() {
-            let (from, to) = (known.stored_level().0, ring.stored_level().0);
+            let from = known.stored_level().0;
+            let to = ring.stored_level().0;
             if known.epoch().0 > 0 && to > from {
                 let adds = ring.stored_level().feature();
                 tracing::warn!(from, to, adds, "the feature level has risen, and never falls");

@@ -34,7 +34,7 @@ pub enum Obstacle {
     Leader,
     /// It has not got the ring or the users yet.
     Loading,
-    /// Its ring is of an earlier release, and has not risen yet.
+    /// An earlier release has stored its ring, which has not risen yet.
     Rise,
     /// It is about to stop.
     Stopping,

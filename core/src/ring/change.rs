@@ -40,8 +40,8 @@ pub enum Change {
     Reshard(Epoch, Step),
     /// Ends the [`super::Closing`] of this epoch. Only the planner may report a success.
     EndClosing(Epoch, Result<(), Failure>),
-    /// From a node that knows no member of the ring of this epoch to speak less. Above
-    /// [`Level::LOWEST`], it must have heard from all.
+    /// Raises the ring of this epoch to a level. Above [`Level::LOWEST`], its sender knows that all
+    /// members speak that level.
     Raise(Epoch, Level),
     /// From the leader of the first partition: see [`Ring::users`].
     Users(u128),

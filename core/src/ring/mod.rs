@@ -258,7 +258,7 @@ impl Ring {
     }
 
     /// The change that makes a ring of an earlier release ready. Absent members do not delay it.
-    /// One that runs a too old release does, since it could not apply the change.
+    /// A running member that is too old delays it, since it could not apply the change.
     pub(crate) fn due_rise(&self, spoken: impl Fn(NodeId) -> Option<Level>) -> Option<Change> {
         let may_rise = |node| spoken(node).is_none_or(|level| level >= Level::LOWEST);
         let is_low = self.epoch > Epoch(0) && self.level < Level::LOWEST;

@@ -302,7 +302,7 @@ impl Wal {
             }
         });
         match queue {
-            // A sync that leaves out later bytes also leaves the deadline, which may be for those.
+            // The deadline may be for the latest bytes, so only a sync that covers them clears it.
             Queue::Log if file == FileId::Segment(self.number) && self.buffer.is_empty() => {
                 self.syncs.deadline = None;
             }

@@ -169,7 +169,7 @@ pub struct Found {
     pub instance: u64,
     /// Whether this node has run there before.
     pub used: bool,
-    /// Whether it has left the releases behind that do not speak [`Level::LOWEST`].
+    /// Whether its format is at least that of [`Level::LOWEST`].
     pub has_risen: bool,
 }
 

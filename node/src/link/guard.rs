@@ -1,7 +1,7 @@
 //! Decides which connections and datagrams count as those of members.
 //!
 //! A node with a secret always proves it if the other side can. Until it *demands* proofs, it also
-//! talks to nodes that cannot: those that have no secret yet.
+//! talks to nodes that have no secret yet.
 //!
 //! While the secret changes, a node has two, and uses the one that the other side knows. Without a
 //! cluster secret, a proof is only the first step: the [`Screen`] has the last word.

@@ -100,7 +100,7 @@ pub(super) struct Asked {
     pub(super) greetings: Vec<(SocketAddr, Greeting)>,
     /// Why an address seems silent, if one side has refused the certificate of the other.
     pub(super) objection: Option<String>,
-    /// An address at which an older release runs.
+    /// The address of a node that is too old to share a cluster with this one.
     pub(super) too_old: Option<SocketAddr>,
 }
 

@@ -73,7 +73,8 @@ fn log(host: IpAddr, theirs: &str, advice: &str) {
     let mut logged = lock(&LOGGED);
     if logged.len() < MOST_LOGGED && logged.insert((host, theirs.to_owned())) {
         let release = driftless_core::VERSION;
-        let [Level(lowest), Level(highest)] = [Level::LOWEST, Level::SPOKEN];
+        let Level(lowest) = Level::LOWEST;
+        let Level(highest) = Level::SPOKEN;
         let ours = format!("release {release}: protocol {VERSION}, levels {lowest} to {highest}");
         tracing::error!(%host, theirs, ours, "a node has an incompatible version: {advice}");
     }

@@ -169,7 +169,7 @@ impl Call<'_> {
         true
     }
 
-    /// Whether a question gets any reply, be it a refusal.
+    /// Whether a question gets a reply. A refusal counts as one.
     async fn answers(self, question: Hello) -> Result<bool, HelloError> {
         let outcome = self.in_time(async {
             let mut stream = self.connect().await?;
