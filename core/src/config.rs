@@ -23,6 +23,9 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// `redis-server`. CONFIG SET then passes `appendonly`, `protected-mode`, `save` and
 /// `stop-writes-on-bgsave-error` on to it.
 pub const STANDALONE: &str = "driftless-standalone";
+/// The name under which a driver gets a `maxmemory` that was set for all nodes. It should take no
+/// more than its own memory allows.
+pub const MAXMEMORY_OF_ALL_NODES: &str = "maxmemory-of-all-nodes";
 
 /// Whether this build has the feature `simulation`, whose probes cost time.
 pub const IS_SIMULATION: bool = cfg!(feature = "simulation");

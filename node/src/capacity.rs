@@ -26,6 +26,8 @@ pub(crate) struct Capacities {
 struct State {
     /// `maxmemory`; 0: none.
     max_memory: u64,
+    /// The last `maxmemory` that was meant for this node alone.
+    own_max_memory: u64,
     policy: Policy,
     /// By engine.
     usages: Vec<Usage>,
@@ -40,6 +42,7 @@ impl Capacities {
         let usages = vec![Usage::default(); settings.shared.engines.into()];
         let state = State {
             max_memory: own.maxmemory.0,
+            own_max_memory: own.maxmemory.0,
             policy: own.maxmemory_policy,
             is_defragmenting: vec![false; usages.len()],
             usages,
@@ -48,8 +51,20 @@ impl Capacities {
         Self { bound: system::memory_limit(), max_disk: own.max_disk.0, state: Mutex::new(state) }
     }
 
-    /// Changes `maxmemory`, and logs the new limit.
+    /// Changes `maxmemory` to a value for this node.
     pub(crate) fn set_memory(&self, bytes: u64) {
+        self.state().own_max_memory = bytes;
+        self.change_memory(bytes);
+    }
+
+    /// Changes it to a value for all nodes, which may be meant for larger machines.
+    pub(crate) fn set_memory_within_own(&self, bytes: u64) {
+        let own = self.state().own_max_memory;
+        let most = self.bound.map_or(u64::MAX, |_| self.derived().max(own));
+        self.change_memory(bytes.min(most));
+    }
+
+    fn change_memory(&self, bytes: u64) {
         if std::mem::replace(&mut self.state().max_memory, bytes) != bytes {
             self.log();
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use driftless_core::config::MAXMEMORY_OF_ALL_NODES;
 use driftless_core::room::Policy;
 use tokio::sync::Semaphore;
 
@@ -100,6 +101,7 @@ impl RuntimeSettings {
                 self.client_output_bytes.store(number as usize, Ordering::Relaxed);
             }
             "maxmemory" => self.capacities.set_memory(number),
+            MAXMEMORY_OF_ALL_NODES => self.capacities.set_memory_within_own(number),
             "maxmemory-clients" => self.memory.limit_clients(number),
             "maxmemory-policy" => {
                 self.capacities.set_policy(Policy::parse(value).unwrap_or_default());

@@ -215,9 +215,11 @@ pub struct Workload {
     pub atomic_multi_key: bool,
     /// Whether a further client sets TTLs and reads them, in transactions and scripts too.
     pub timers: bool,
-    /// Whether all nodes have `cluster-wide-clients`. Beside any usual clients, further ones then
-    /// list, kill and unblock each other, and redirect their invalidations.
+    /// Whether, beside any usual clients, further ones list, kill and unblock each other, and
+    /// redirect their invalidations.
     pub cluster_wide: bool,
+    /// Whether further clients change a user, a setting and the pause, and try them at all nodes.
+    pub admins: bool,
     /// Whether engines pretend to lack memory, room or a permit, while faults go on.
     pub shortages: bool,
     /// Whether engines get all inputs that a node gives them, such as those of its own connections.
@@ -447,6 +449,7 @@ impl Workload {
             atomic_multi_key: false,
             timers: false,
             cluster_wide: false,
+            admins: false,
             shortages: false,
             whole_driver: false,
             documents: false,

@@ -149,6 +149,8 @@ crate::tally::counted! {
         UnblockedAcrossNodes,
         /// One of these two commands misses a node.
         KillMissedNode,
+        /// A node shows a setting that was changed while some node was out of reach.
+        AbsentNodeHasChange,
         /// A command on a document succeeds during a resharding.
         DocumentInResharding,
         /// A leader evicts a document.

@@ -30,7 +30,7 @@ pub struct ClientSettings {
     /// `force-maint-notifications`: whether each client in cluster mode that asks for notices gets
     /// them, whatever its library is.
     pub force_maint_notifications: bool,
-    /// `cluster-wide-clients`: whether CLIENT LIST, KILL, UNBLOCK and REDIRECT cover the
+    /// `cluster-wide-clients`: whether CLIENT LIST, KILL, UNBLOCK, PAUSE and REDIRECT cover the
     /// connections of all nodes, except in cluster mode.
     pub cluster_wide_clients: bool,
     /// `withhold-moving`: whether a drained node stops without naming another one to its clients.
@@ -77,7 +77,7 @@ impl Default for ClientSettings {
             cluster_pubsub: PubSubScope::All,
             cluster_stale_reads: false,
             force_maint_notifications: false,
-            cluster_wide_clients: false,
+            cluster_wide_clients: true,
             withhold_moving: false,
         }
     }

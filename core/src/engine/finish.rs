@@ -97,6 +97,7 @@ impl Engine {
         partitions.advance_shadows(context);
         clients.take_answers(partitions, context);
         clients.hear_of_users(partitions, context);
+        clients.spread_changes(context);
         clients.parked.waits.notice_answers(context);
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
@@ -140,6 +141,7 @@ impl Engine {
         sooner(clients.memory.wake, "memory");
         sooner(clients.idle.wake(), "silence");
         sooner(clients.users.wake(now), "users");
+        sooner(clients.everywhere.wake(now, &shared.config.timing), "change of all nodes");
         sooner(clients.checks.index_loads.wake(now), "index");
         sooner(shared.lines.wake(now), "long message");
         sooner(clients.parked.waits.wake(), "wait");

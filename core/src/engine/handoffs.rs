@@ -65,6 +65,11 @@ impl Turn<'_> {
                     large_items.on_memo(from, node, permit, &mut shared.context(self.out));
                 }
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
+                Message::Everywhere(update) => {
+                    clients
+                        .on_update(Way::Engine(from), &update, &mut shared.context(self.out))
+                        .expect("engines of one node agree");
+                }
                 Message::Crowded(bar) => {
                     let context = &mut shared.context(self.out);
                     clients.memory.evicted += crowding::close_above(bar, context);

@@ -185,6 +185,7 @@ impl Engine {
         let was_paused = heartbeats.begin_turn(self.wake, now.mono, now.wall, timing);
         if was_paused {
             shared.peers.forget_lags();
+            self.clients.note_absence();
         }
         let first = !core::mem::replace(&mut self.started, true);
         Turn::begin(self, out, first)

@@ -296,6 +296,7 @@ impl Turn<'_> {
             Message::Audience(report) => clients.audience.take(from, report, context)?,
             Message::AskAudience => clients.audience.answer(from, context),
             Message::Clients(about) => clients.on_other_node(from, about, partitions, context)?,
+            Message::Everywhere(update) => clients.on_update(Way::Node(from), &update, context)?,
             Message::MessagesLost
             | Message::Departed(_)
             | Message::Memo(_)
@@ -340,6 +341,7 @@ impl Turn<'_> {
             | Message::Subscribers(_)
             | Message::Audience(_)
             | Message::Clients(_)
+            | Message::Everywhere(_)
             | Message::Published(_)) => self.on_message(from, &message)?,
             _ => return Err(Malformed),
         }

@@ -167,6 +167,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         ASK_REPAIRS => Message::AskRepairs(AskRepairs::take(&mut reader)?),
         REPAIRS => Message::Repairs(Repairs::take(&mut reader)?),
         CLIENTS => Message::Clients(AboutClients::take(&mut reader)?),
+        super::EVERYWHERE => Message::Everywhere(super::Update::take(&mut reader)?),
         ASK_AUDIENCE => Message::AskAudience,
         MESSAGES_LOST => Message::MessagesLost,
         MEMO => Message::Memo(memo::take(&mut reader)?),

@@ -211,6 +211,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Published(published) => put_published(buffer, published),
         Message::Audience(report) => report.put(buffer),
         Message::Clients(about) => about.put(buffer),
+        Message::Everywhere(update) => update.put(buffer),
         Message::AskAudience => begin(buffer, ASK_AUDIENCE),
         Message::MessagesLost => begin(buffer, MESSAGES_LOST),
         Message::Memo(note) => memo::put(buffer, note),

@@ -11,6 +11,7 @@ mod clients;
 mod decode;
 mod encode;
 mod eventual;
+mod everywhere;
 mod history;
 mod memo;
 mod permit;
@@ -50,6 +51,7 @@ pub(crate) use encode::{
     send,
 };
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Synced};
+pub(crate) use everywhere::Update;
 pub(crate) use history::HistoryReport;
 pub(crate) use memo::Memo;
 pub(crate) use permit::Permit;
@@ -169,6 +171,8 @@ pub(crate) enum Message<'a> {
     AskAudience,
     /// For `cluster-wide-clients`.
     Clients(AboutClients<'a>),
+    /// From another node, or from another engine of this one.
+    Everywhere(Update<'a>),
     /// From another engine of this node: messages in channels were lost.
     MessagesLost,
     /// From another engine of this node.
@@ -597,6 +601,7 @@ const CLIENTS: u8 = 48;
 const ASK_REPAIRS: u8 = 49;
 const REPAIRS: u8 = 50;
 const HISTORY: u8 = 51;
+const EVERYWHERE: u8 = 52;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -178,6 +178,16 @@ fn messages_about_clients_come_back() {
     let exchange = Exchange { life: Life(2), serial: 3 };
     let at = Instant(5);
     check(&Message::Clients(AboutClients::Command { exchange, args: b"abc" }));
+    for (term, users) in [(None, None), (Some(Term(3)), Some(&b"rules"[..]))] {
+        check(&Message::Everywhere(super::Update {
+            asks: exchange,
+            answers: <_>::default(),
+            keeper: PartitionId(4),
+            users: UserList { as_of: Index(9), term, digest: 7, confirmed: false, users },
+            values: b"values",
+            heard: &[2, 0, 0, 0],
+        }));
+    }
     check(&Message::Clients(AboutClients::Part { exchange, bytes: b":1\r\n" }));
     for step in [
         RedirectStep::Add(7),

@@ -154,6 +154,8 @@ pub(crate) struct Peers {
     /// Some node acknowledges entries before they are synced, or has done so. Then a leader may
     /// lack committed entries, whatever this node does.
     pub(crate) some_skip_syncs: bool,
+    /// A node has appeared, restarted or fallen silent, or hears this one again or no longer.
+    pub(crate) has_new_reach: bool,
     /// A link broke or works again, here or elsewhere, so the relays have to be chosen again.
     links_changed: bool,
     /// Whether any node has a relay.
@@ -273,6 +275,7 @@ impl Peers {
 
     /// A node was silent for too long, or has crashed.
     pub(crate) fn lose(&mut self, node: NodeId, now: Instant) {
+        self.has_new_reach = true;
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
         peer.alive = false;
         peer.changed_at = now;
@@ -387,6 +390,7 @@ impl Peers {
         let through = relay.filter(|_| !peer.near);
         let rerouted = core::mem::replace(&mut peer.heard_through, through) != through;
         self.links_changed |= again || repaired;
+        self.has_new_reach |= again;
         Heard { again, rerouted }
     }
 

@@ -52,7 +52,7 @@ use crossings::Crossings;
 use joined::Joined;
 use kept::Keeping;
 use parking::Parking;
-use pause::Pause;
+pub(crate) use pause::Pause;
 use retries::Pipeline;
 use sent::Sent;
 use tally::Tally;
@@ -153,6 +153,8 @@ pub(crate) struct Client {
     pub(crate) is_unreachable: bool,
     /// It has closed while the users were not known, so it changes nothing any more.
     pub(crate) has_given_up: bool,
+    /// It has logged in while the engine may have missed a change of the users.
+    pub(crate) has_unsure_login: bool,
     /// The driver keeps a command of it, and offers that again after the next answer.
     refused: bool,
     /// It does not count as silent until then, although it begins no command.
@@ -242,6 +244,7 @@ impl Sessions {
             killed: false,
             is_unreachable: false,
             has_given_up: false,
+            has_unsure_login: false,
             refused: false,
             active_until: Instant::default(),
         });

@@ -25,6 +25,8 @@ pub(crate) enum Parked {
     Login,
     /// ACL SETUSER or DELUSER waits for its write, since later commands depend on the users.
     Users,
+    /// A change of the users, the settings or the pause waits until it holds on all nodes.
+    Everywhere,
     /// The driver writes the backup of SAVE.
     Save,
     /// BACKUP waits for its moment, or for a page.
@@ -112,6 +114,11 @@ impl Client {
 
     pub(super) fn parked_ticket(&self) -> Option<Ticket> {
         self.parking.command.map(|(ticket, _)| ticket)
+    }
+
+    /// Whether it awaits the reply to a change of its own. That reply precedes any close.
+    pub(crate) fn awaits_change(&self) -> bool {
+        matches!(self.parked(), Some(Parked::Users | Parked::Everywhere))
     }
 
     /// The reason of its parked command.

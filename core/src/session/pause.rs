@@ -7,9 +7,9 @@ use crate::time::Instant;
 /// The commands that CLIENT PAUSE holds back. By default, the pause is long over.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pause {
-    until: Instant,
+    pub(crate) until: Instant,
     /// Whether it holds back reads as well as writes.
-    reads: bool,
+    pub(crate) reads: bool,
 }
 
 impl Pause {

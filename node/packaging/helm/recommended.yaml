@@ -2,7 +2,5 @@
 # They are no defaults, because they change what the clients of an existing cluster see.
 
 settings:
-  # The Service spreads the connections of an application over the nodes.
-  cluster-wide-clients: true
   # A drained node would send its clients to one pod, around the Service.
   withhold-moving: true

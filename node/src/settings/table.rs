@@ -366,9 +366,9 @@ Own {
     /// takes them for replies, and to clients without a library name
     force_maint_notifications: bool = false,
         env "DRIFTLESS_FORCE_MAINT_NOTIFICATIONS", value "BOOL";
-    /// Let CLIENT LIST, KILL, UNBLOCK and TRACKING with REDIRECT cover the clients of all nodes,
-    /// except on the cluster-port. Use it behind a load balancer
-    cluster_wide_clients: bool = false,
+    /// Let CLIENT LIST, KILL, UNBLOCK, PAUSE and TRACKING with REDIRECT cover the clients of all
+    /// nodes, except on the cluster-port
+    cluster_wide_clients: bool = true,
         env "DRIFTLESS_CLUSTER_WIDE_CLIENTS", value "BOOL";
     /// Send no MOVING when this node is drained and stops. Use it behind a load balancer, which
     /// that notification would lead clients around

@@ -62,8 +62,8 @@ use watch_guarantees::WatchedChanges;
 
 pub(crate) use answers::{
     acl_enforced, appended_once, as_documented, bounded, cache_is_fresh, error_fits, exactly_once,
-    heard, linearizable, one_holder, one_moment, popped, unix_time_kept, users_known, wait_is_true,
-    waiter_first, whole_answer, whole_transaction,
+    heard, holds_everywhere, linearizable, one_holder, one_moment, popped, unix_time_kept,
+    users_known, wait_is_true, waiter_first, whole_answer, whole_transaction,
 };
 pub use answers::{
     as_modelled, delivered, evicts_by_policy, reply_matches_commit, search, ttl_bounds,

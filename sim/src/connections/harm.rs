@@ -96,12 +96,13 @@ impl Clients<'_> {
         if changes == 0 {
             return;
         }
+        let may_be_behind = self.has_missed_node(place.0, self.machines.now);
         let machines = &*self.machines;
         let connections = &mut *self.connections;
         let loaded = connections.readiness.of(place, machines).and_then(|it| it.loaded);
         let engine = machines.nodes[place.0].threads[place.1].engine.as_ref();
-        // A login by unconfirmed users is checked again. A second change hides the first.
-        let is_plain = changes == 1 && loaded.is_some_and(|at| at < machines.now);
+        // A login by users that may be outdated is checked again. A second change hides the first.
+        let is_plain = changes == 1 && !may_be_behind && loaded.is_some_and(|at| at < machines.now);
         let users = engine.filter(|_| is_plain).and_then(Engine::users_known);
         let stays = |user: &str| {
             users.is_some_and(|(_, digest)| {

@@ -73,6 +73,16 @@ impl Clients<'_> {
     /// Whether a node has been unable to exchange messages about clients with some other node since
     /// then: by a fault, a start, a stop or the feature level.
     pub(crate) fn has_missed_node(&self, node: usize, since: Time) -> bool {
+        self.has_missed_node_but(None, node, since)
+    }
+
+    /// The same, without regard to one other node.
+    pub(crate) fn has_missed_node_but(
+        &self,
+        spared: Option<usize>,
+        node: usize,
+        since: Time,
+    ) -> bool {
         let machines = &*self.machines;
         let since = since.saturating_sub(self.time_to_notice());
         let is_steady = |other: usize| {
@@ -84,11 +94,10 @@ impl Clients<'_> {
                 && threads.all(|it| it.is_some_and(|it| it.born.max(it.outdated) < since))
                 && self.are_near(other, node, since)
         };
-        let mut members = machines.rings.all().flat_map(|ring| ring.nodes());
+        let members = machines.rings.all().flat_map(|ring| ring.nodes());
+        let mut members = members.map(|it| it.0 as usize - 1).filter(|it| Some(*it) != spared);
         let started = self.connections.readiness.started(node, machines);
-        started.is_none_or(|at| at >= since)
-            || !is_steady(node)
-            || !members.all(|it| is_steady(it.0 as usize - 1))
+        started.is_none_or(|at| at >= since) || !is_steady(node) || !members.all(is_steady)
     }
 
     /// How long a node may take to notice that a fault has begun or ended.

@@ -1,4 +1,4 @@
-//! Draws whether a seed has `cluster-wide-clients`, and clients that use it.
+//! Draws whether a seed has clients whose commands concern all nodes.
 
 use driftless_core::rng::Chance;
 
@@ -9,4 +9,5 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     let is_wanted = chance.chance(1, 3) && workload.modelled == 0 && !super::clears_all(workload);
     workload.cluster_wide = is_wanted;
+    workload.admins = workload.users > 0 && workload.modelled == 0 && !super::clears_all(workload);
 }

@@ -257,6 +257,7 @@ const WORKLOAD: &[Row] = &[
     row!("atomic_multi_key", workload.atomic_multi_key),
     row!("timers", workload.timers),
     row!("cluster_wide", workload.cluster_wide),
+    row!("admins", workload.admins),
     row!("shortages", workload.shortages),
     row!("whole_driver", workload.whole_driver),
     row!("collections", workload.collections),

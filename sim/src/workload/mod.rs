@@ -1,5 +1,6 @@
 //! The workloads. Each is a struct with the state of its clients. See "Extend it" in the README.
 
+mod admins;
 mod answers;
 mod backups;
 mod balanced;
@@ -133,6 +134,7 @@ workloads! {
     balanced: Balanced = empty,
     driver: Driver = driver::Driver::new,
     searches: Searches = empty,
+    admins: Admins = empty,
 }
 
 impl Workloads {

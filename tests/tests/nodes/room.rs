@@ -54,7 +54,7 @@ fn one_full_node_refuses_growing_writes_at_all_nodes_until_keys_are_deleted() {
     assert!(cluster.log(2).contains("derived the limit of memory"));
     run(&mut client, "MULTI");
     run(&mut client, "SET queued 1");
-    run(&mut other, "CONFIG SET maxmemory 2mb");
+    run(&mut other, "CONFIG SETLOCAL maxmemory 2mb");
     assert_eq!(Info::ask(&cluster.url(2)).expect("it runs").number("maxmemory"), 2 << 20);
     let mut writer = open(&cluster, 1);
     let is_full = || problems(&cluster).contains("the memory of node 3 is full");
@@ -281,14 +281,14 @@ fn a_full_follower_makes_the_leader_evict_and_subscribers_hear_of_it() {
     let mut listener = open(&cluster, 0);
     let mut listener = listener.as_pubsub();
     listener.subscribe("__keyevent@0__:evicted").expect("the cluster serves");
-    run(&mut follower, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lfu");
+    run(&mut follower, "CONFIG SETLOCAL maxmemory 1mb maxmemory-policy allkeys-lfu");
     run(&mut client, "SET old 1");
     until("the leader counts uses", || {
         run(&mut client, "GET old");
         ask::<u8>(&mut client, "OBJECT FREQ old").ok().filter(|count| *count > 5)
     });
     assert!(refusal(&mut client, "OBJECT IDLETIME old").contains("idle time not tracked"));
-    run(&mut follower, "CONFIG SET maxmemory-policy allkeys-lru");
+    run(&mut follower, "CONFIG SETLOCAL maxmemory-policy allkeys-lru");
     until("it ages", || ask::<u64>(&mut client, "OBJECT IDLETIME old").ok().filter(|it| *it > 0));
     for key in 0..200 {
         client.set::<_, _, ()>(key, "x".repeat(20_000)).expect("eviction makes room");

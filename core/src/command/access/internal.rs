@@ -5,9 +5,10 @@ use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 
 /// Each internal command, and the command that it serves.
-const SERVED: [(CommandId, CommandId); 6] = [
+const SERVED: [(CommandId, CommandId); 7] = [
     serves("backup|next", "backup|begin"),
     serves("config|getshared", "config|get"),
+    serves("config|setlocal", "config|set"),
     serves("config|setshared", "config|set"),
     serves("ring|apply", "ring|set"),
     serves("ring|import", "ring|set"),

@@ -7,8 +7,9 @@ use crate::command::connection::{Caller, Effect, OPERATOR, container, help};
 use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
-use crate::config::{ClientSettings, STANDALONE};
+use crate::config::{ClientSettings, MAXMEMORY_OF_ALL_NODES, STANDALONE};
 use crate::resp::{Args, Reply};
+use crate::ring::Level;
 use crate::room::{Policy, parse_bytes};
 use crate::store::EVENTS;
 
@@ -177,6 +178,12 @@ impl Settings {
         found
     }
 
+    /// The change to a value that another node has set, if this node can take it.
+    pub(crate) fn check(&self, name: &str, value: &str) -> Option<Changes> {
+        let at = find(name.as_bytes())?;
+        Some(Changes(Vec::from([(at, check_value(self.kind(at), value.as_bytes()).ok()?)])))
+    }
+
     /// Takes new values.
     pub fn apply(&mut self, changes: &Changes) {
         for (at, value) in &changes.0 {
@@ -221,6 +228,17 @@ impl Changes {
         let used = self.0.iter().filter(|(at, _)| !matches!(PARAMETERS[*at].kind, Kind::Ignored));
         used.map(|(at, value)| (PARAMETERS[*at].name, value.clone()))
     }
+
+    /// The same if they are meant for all nodes, whose memory may differ.
+    pub(crate) fn named_for_all_nodes(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let rename = |name| if name == "maxmemory" { MAXMEMORY_OF_ALL_NODES } else { name };
+        self.named().map(move |(name, value)| (rename(name), value))
+    }
+
+    /// The names and new values of all of them.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.0.iter().map(|(at, value)| (PARAMETERS[*at].name, value.as_str()))
+    }
 }
 
 fn find(name: &[u8]) -> Option<usize> {
@@ -261,12 +279,21 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     command("config|set", -4, Run::Session(set))
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .docs("server", "2.0.0", "Changes settings.", "O(N) where N is the number of settings.")
-        .arguments(&[Argument::block(
-            "data",
-            &[Argument::string("parameter"), Argument::string("value")],
+        .arguments(PAIRS),
+    command("config|setlocal", -4, Run::Session(set))
+        .level(Level::RELEASE_0_8)
+        .docs(
+            "server",
+            "0.8.0",
+            "Changes settings on this node only.",
+            "O(N) where N is the number of settings.",
         )
-        .multiple()]),
+        .arguments(PAIRS),
 ];
+
+const PAIRS: &[Argument] =
+    &[Argument::block("data", &[Argument::string("parameter"), Argument::string("value")])
+        .multiple()];
 
 /// CONFIG REWRITE.
 fn rewrite(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {

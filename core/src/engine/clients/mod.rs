@@ -8,6 +8,7 @@
 //! * `scripts`: the texts of scripts, on their way to a partition.
 //! * `pubsub`: subscriptions. `tracking`: invalidations for CLIENT TRACKING.
 //! * `users`: the engine's copy of the users, and logins.
+//! * `everywhere`: brings changes of the users, the settings and the pause to all nodes.
 //! * `memory`: keeps what clients hold within `maxmemory-clients`.
 //! * `server`: commands that concern a connection or the node, but no key.
 //! * `topology`: the cluster as CLUSTER, SENTINEL and ROLE show it.
@@ -16,6 +17,7 @@
 
 pub(super) mod admit;
 mod backup;
+mod everywhere;
 pub(super) mod memory;
 mod multi;
 mod parked;
@@ -78,6 +80,7 @@ const RESET: CommandId = CommandId::named("reset");
 #[derive(Debug)]
 pub(super) struct Clients {
     pub(super) users: Users,
+    pub(super) everywhere: everywhere::Everywhere,
     pub(super) parked: ParkedCommands,
     pub(super) backups: Backups,
     pub(super) transactions: super::transactions::Transactions,
@@ -122,6 +125,7 @@ impl Clients {
     ) -> Self {
         Self {
             users: Users::new(now, users, config),
+            everywhere: <_>::default(),
             parked: ParkedCommands::default(),
             backups: Backups::default(),
             transactions: <_>::default(),
@@ -180,6 +184,7 @@ impl Clients {
         self.backups.client_gone(client, partitions, context);
         self.checks.client_gone(client);
         self.users.relogins.client_gone(client);
+        self.everywhere.client_gone(client);
         self.resharding.rerouting.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
@@ -188,6 +193,7 @@ impl Clients {
     pub(super) fn tick(&mut self, context: &mut Context<'_>) {
         self.audience.tick(context);
         self.delays.tick(context);
+        self.everywhere.tick();
         self.sentinel.announce(&self.router, &self.settings, context);
         self.router.notices.tick(context);
         self.count_observers();

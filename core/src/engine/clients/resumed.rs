@@ -109,7 +109,8 @@ impl Clients {
         let Some(asked_at) = self.users.hear(partitions, context) else { return };
         cold_path();
         let mut buffer = ArgsBuffer::default();
-        for (command, looked) in self.parked.logins.refreshed(asked_at, &mut self.users, context) {
+        let Self { parked, users, everywhere, .. } = self;
+        for (command, looked) in parked.logins.refreshed(asked_at, users, everywhere, context) {
             let asked = &command.asked(&mut buffer);
             if asked.spec.scope == Scope::WriteUsers {
                 self.parked.logins.on_set_user(asked, &looked, &mut self.users, context);

@@ -301,6 +301,7 @@ impl Heartbeats {
         peer.loads_index = heartbeat.loads_index;
         peer.doubted = false;
         let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
+        context.peers.has_new_reach |= restarted || deaf || cured;
         if has_news_of_lives {
             // Before any vote or entry that rests on this life.
             context.peers.has_stored_lives = false;

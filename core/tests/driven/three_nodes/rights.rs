@@ -9,9 +9,10 @@ use crate::three_nodes::three::{MS, Three};
 const PUBLIC: &str = "backup|begin changes client|ack getttl keyrange ring|drain ring|nodes \
                       ring|remove ring|set ring|status ring|undrain ring|upgrade";
 /// All others, each with the command that it serves.
-const INTERNAL: [(&str, &str); 6] = [
+const INTERNAL: [(&str, &str); 7] = [
     ("backup|next", "backup|begin"),
     ("config|getshared", "config|get"),
+    ("config|setlocal", "config|set"),
     ("config|setshared", "config|set"),
     ("ring|apply", "ring|set"),
     ("ring|import", "ring|set"),

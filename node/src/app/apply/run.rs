@@ -148,7 +148,14 @@ impl<'a> Runner<'a> {
     fn tune(&self, target: &Target, settings: &[Tuning]) -> Result<(), Failure> {
         let mut connection = self.connect(&target.host)?;
         for Tuning { setting, to, .. } in settings {
-            connection.ask(&["CONFIG", "SET", name_in_redis(setting), to])?;
+            let name = name_in_redis(setting);
+            match connection.ask(&["CONFIG", "SETLOCAL", name, to]) {
+                // Until then, CONFIG SET changes one node.
+                Err(error) if is_before_ring_upgrade(&error.to_string()) => {
+                    connection.ask(&["CONFIG", "SET", name, to])?
+                }
+                reply => reply?,
+            };
         }
         Ok(())
     }
@@ -180,7 +187,7 @@ impl<'a> Runner<'a> {
             // A node that takes no connection has none either, or is about to be restarted.
             if let Ok(mut connection) = self.connect(host) {
                 match connection.ask(&["CLIENT", "KILL", "USER", user]) {
-                    // With `cluster-wide-clients`, the command reports the nodes that are down.
+                    // The command reports the nodes that are down.
                     Err(error) if !error.to_string().starts_with("PARTIAL") => Err(error)?,
                     _ => (),
                 }
@@ -343,4 +350,9 @@ fn is_temporary(error: &(dyn std::error::Error + 'static)) -> bool {
     let text = error.to_string();
     let is_unsure = text.starts_with("UNKNOWN") || driftless::answer::is_for_now(&text);
     is_unsure || kind.is_some_and(|kind| kind != std::io::ErrorKind::Other)
+}
+
+/// Whether an error says that the node or its cluster lacks a command of this release.
+fn is_before_ring_upgrade(error: &str) -> bool {
+    error.contains("unknown subcommand") || error.contains("ring upgrade")
 }

@@ -1,5 +1,5 @@
 //! The memory settings of a node. Writes stop at the smallest limit among the replicas, and
-//! `CONFIG SET` changes only the node that gets it.
+//! each node has its own flags and its own memory.
 
 use serde::{Deserialize, Serialize};
 

@@ -15,6 +15,9 @@ pub(crate) const PROTOCOL: &str = "Protocol";
 /// The refusal that comes at once, when earlier commands have waited for the patience.
 const NEEDS_FULL_DISK: &str = "CLUSTERDOWN The partition has no majority without a node whose disk";
 
+/// The refusal of an engine that has waited in vain to catch up. Its commands share that wait.
+const TOO_FEW_REPLICAS: &str = "CLUSTERDOWN This node hears too few replicas";
+
 /// What the simulator knows about a command that has failed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Causes {
@@ -107,7 +110,7 @@ pub(crate) enum Seen {
 
 /// The errors that say nothing about the command itself: a part of the text, and the sets of causes
 /// of which one must be complete. The first row that matches counts.
-const TRANSIENT: [(&str, &[&[Seen]]); 26] = {
+const TRANSIENT: [(&str, &[&[Seen]]); 27] = {
     use Seen::{
         AnyOutage, ClientsCrowded, DiskAwaited, EarlierOutage, ForwardLost, FullQueue, Idle,
         IndexLoad, KindChange, LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica,
@@ -142,6 +145,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 26] = {
                 &[LongWait, NodeFull],
             ],
         ),
+        (TOO_FEW_REPLICAS, &[&[Outage], &[AnyOutage, NodeMissed]]),
         ("CLUSTERDOWN No majority", &[&[ReplicaLost]]),
         (
             "CLUSTERDOWN A partition of the transaction",
@@ -219,6 +223,7 @@ pub(crate) fn judge(error: &[u8], causes: Causes) -> Option<String> {
         // An eventual partition has no leader to wait for.
         "CLUSTERDOWN" if error.contains("is reachable") => return None,
         "CLUSTERDOWN" if error.starts_with(NEEDS_FULL_DISK) => return None,
+        "CLUSTERDOWN" if error.starts_with(TOO_FEW_REPLICAS) => return None,
         "CLUSTERDOWN" => (causes.has_waited, "it has not waited for a leader"),
         "NOREPLICAS" => (causes.wants_all, "its level is not `all`"),
         "OOM" => (causes.may_be_full, "no node has a limit"),

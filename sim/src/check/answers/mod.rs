@@ -14,6 +14,7 @@ pub(crate) mod full_refuses;
 pub(crate) mod guarded;
 pub(crate) mod hard_limit;
 pub(crate) mod heard;
+pub(crate) mod holds_everywhere;
 pub(crate) mod linearizable;
 pub(crate) mod load_holds_writes;
 pub(crate) mod log_pace;

@@ -99,7 +99,7 @@ impl StaysConnected {
                 self.has_tracked = true;
                 asked.broadcast |= has("bcast");
             }
-            "config|set" => {
+            "config|set" | "config|setlocal" => {
                 self.idle_limit = idle_limit_in(words).into_iter().chain(self.idle_limit).min();
             }
             _ => asked.messages |= matches!(spec.scope, Scope::Subscribe(_)),

@@ -8,7 +8,7 @@ use driftless_tests::ring;
 
 use super::client::{CLOSED, Client};
 
-const WIDE: &[&str] = &["--cluster-wide-clients", "--engines=2", "--partitions=2"];
+const WIDE: &[&str] = &["--engines=2", "--partitions=2"];
 
 /// Waits until the first node is in contact with all others.
 fn connect_operator(cluster: &Cluster) -> Client {
@@ -19,7 +19,7 @@ fn connect_operator(cluster: &Cluster) -> Client {
 
 #[test]
 fn client_ids_differ_between_nodes_and_runs_and_name_no_stranger() {
-    let mut cluster = Cluster::start(2, &["--engines=2", "--partitions=2"]);
+    let mut cluster = Cluster::start(2, &[WIDE, &["--cluster-wide-clients=false"]].concat());
     let mut ids = BTreeSet::new();
     let mut connect = |cluster: &Cluster, at| {
         let mut client = Client::connect(cluster.address(at));

@@ -405,9 +405,7 @@ fn a_pod_takes_the_recommended_values_of_the_chart() {
         variables.insert(variable, value.to_string());
     }
     let recommended = settings(&variables);
-    for name in ["cluster-wide-clients", "withhold-moving"] {
-        assert_eq!([&defaults[name], &recommended[name]], ["false", "true"], "{name}");
-    }
+    assert_eq!([&defaults["withhold-moving"], &recommended["withhold-moving"]], ["false", "true"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! A command that has to wait is not admitted: the driver keeps its bytes, and offers it again
 //! later. So it holds nothing here, and passes all checks anew.
 
+pub(super) mod catching_up;
 pub(super) mod copies;
 pub(super) mod eventual;
 pub(super) mod founding;
@@ -37,6 +38,7 @@ use crate::resp::Args;
 use crate::ring::Ack;
 use crate::session::{COMMAND_BYTES, Client, Kind};
 
+use catching_up::CatchingUp;
 use founding::Founding;
 use full::RoomCheck;
 use loading::IndexLoads;
@@ -156,6 +158,7 @@ impl<'a> Offered<'a> {
 /// The checks that have a state, and no other job.
 #[derive(Debug)]
 pub(in crate::engine) struct Checks {
+    pub(super) catching_up: CatchingUp,
     founding: Founding,
     pub(super) returning: Returning,
     pub(in crate::engine) index_loads: IndexLoads,
@@ -178,6 +181,7 @@ pub(super) struct Judges<'a> {
 impl Checks {
     pub(super) fn new(settings: &Settings) -> Self {
         Self {
+            catching_up: CatchingUp::default(),
             founding: Founding::default(),
             returning: Returning::default(),
             index_loads: IndexLoads::default(),
@@ -198,6 +202,7 @@ impl Checks {
         partitions: &Partitions,
         context: &mut Context<'_>,
     ) -> Verdict {
+        self.catching_up.check(command, users, context)?;
         users.check(command, context)?;
         eventual::check(command, context)?;
         check_subscriber(command)?;

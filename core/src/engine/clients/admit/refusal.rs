@@ -30,6 +30,8 @@ pub(in crate::engine::clients) enum Bar {
     NoFounding(Missing),
     /// The users are known, but it needs the founded ring.
     Unfounded(Missing),
+    /// The engine may have missed a change of the users, and cannot catch up.
+    Behind,
     /// It writes while a search index loads.
     IndexLoad,
     /// Its user lacks the right.
@@ -89,6 +91,9 @@ impl Bar {
             Self::Loading => {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
+            Self::Behind => reply.error(
+                "CLUSTERDOWN This node hears too few replicas of the partition; nothing was done",
+            ),
             Self::IndexLoad => {
                 reply.error("LOADING The search indexes are being built again: try again later");
             }

@@ -11,6 +11,7 @@ use crate::command::access::MOST_BYTES;
 use crate::command::connection::Login;
 use crate::command::connection::is_password;
 use crate::context::Context;
+use crate::engine::clients::everywhere::Everywhere;
 use crate::engine::clients::multi::connection;
 use crate::engine::clients::parked::password_rules::{
     PasswordRules, count_passwords, may_need_pin,
@@ -120,16 +121,6 @@ impl Held {
     }
 }
 
-/// Lets the later commands of a client wait for its change of the users. A change that may close
-/// the connection is not parked, because its reply has to leave in the turn that applies it.
-pub(in crate::engine::clients) fn await_users_write(asked: &Asked<'_>, context: &mut Context<'_>) {
-    let Some(client) = context.sessions.client(asked.ticket.client) else { return };
-    let names_own = asked.args.iter().skip(2).any(|name| name == client.connection.user());
-    if !(client.connection.within || names_own && asked.spec.name == "acl|deluser") {
-        context.sessions.park(asked.ticket, Parked::Users);
-    }
-}
-
 impl Logins {
     /// Drops the waiting commands of a disconnected client.
     pub(super) fn client_gone(&mut self, client: ClientId) {
@@ -153,7 +144,7 @@ impl Logins {
         if reply.starts_with(b"-") {
             return context.reply_bytes(ticket, reply);
         }
-        context.sessions.park(ticket, Parked::Login);
+        context.sessions.park(ticket, Parked::Everywhere);
         self.changes.push(Change { ticket, reply: reply.to_vec(), applied_by: context.now.mono });
     }
 
@@ -287,11 +278,12 @@ impl Logins {
         &mut self,
         asked_at: Instant,
         users: &mut Users,
+        everywhere: &mut Everywhere,
         context: &mut Context<'_>,
     ) -> Vec<(StoredCommand, Looked)> {
         for change in self.changes.extract_if(.., |change| change.applied_by <= asked_at) {
-            context.sessions.resume(change.ticket, Parked::Login);
-            context.reply_bytes(change.ticket, &change.reply);
+            context.sessions.resume(change.ticket, Parked::Everywhere);
+            everywhere.hold(change.ticket, &change.reply, context);
             users.urgent = true;
         }
         // A command that came after that question needs another one.

@@ -105,6 +105,7 @@ impl ParkedCommands {
             Parked::Element
             | Parked::Replicas
             | Parked::Login
+            | Parked::Everywhere
             | Parked::Save
             | Parked::Backup
             | Parked::Tracking
@@ -148,6 +149,7 @@ impl ParkedCommands {
             Parked::Search => self.searches.start(client, now),
             Parked::Login
             | Parked::Users
+            | Parked::Everywhere
             | Parked::Tracking
             | Parked::Census
             | Parked::Watch
@@ -184,7 +186,7 @@ impl ParkedCommands {
         let Some(reason) = context.sessions.parked(client) else { return };
         match reason {
             Parked::Element => self.blocked.client_gone(client, partitions, context),
-            Parked::Login => self.logins.client_gone(client),
+            Parked::Login | Parked::Everywhere => self.logins.client_gone(client),
             Parked::Save => self.savers.client_gone(client),
             Parked::Census => self.census.client_gone(client),
             Parked::Across => self.submitter.client_gone(client),

@@ -12,7 +12,6 @@ use crate::context::{Context, Origin, Request, sample_options, writes};
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of_flush};
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
-use crate::engine::clients::parked::login;
 use crate::engine::clients::pubsub::channels;
 use crate::engine::clients::route::cluster_mode::Part;
 use crate::engine::clients::topology::maintenance::Notices;
@@ -23,7 +22,7 @@ use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer, Size};
 use crate::ring::{Ack, Ring};
-use crate::session::UNCOUNTED_READ;
+use crate::session::{Parked, UNCOUNTED_READ};
 use crate::time::Instant;
 
 pub(in crate::engine::clients) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
@@ -125,7 +124,8 @@ impl Router {
         match partition_of(asked.spec, args, asked.keyspace, partitioning) {
             Ok(id) => {
                 if asked.spec.scope == Scope::WriteUsers {
-                    login::await_users_write(asked, context);
+                    // Later commands depend on the users.
+                    context.sessions.park(asked.ticket, Parked::Users);
                 }
                 self.ask(id.unwrap_or(partitioning.first()), asked, 0, args, partitions, context);
             }

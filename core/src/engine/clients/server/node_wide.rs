@@ -4,10 +4,11 @@
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::connection::{self, Connection, Effect, KillFilter, put_list};
+use crate::command::connection::{self, Changes, Connection, Effect, KillFilter, put_list};
 use crate::command::{self, Merge, Spec};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin};
+use crate::engine::clients::everywhere::may_be_enabled;
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::server::cluster_wide::{self, covers_all_nodes};
@@ -53,6 +54,11 @@ impl Clients {
         let state = context.sessions.client_mut(ticket.client).expect("it was just there");
         let covers_all_nodes = covers_all_nodes(&connection, self.settings.clients());
         let moves = connection.in_cluster_mode;
+        let holds_everywhere = match effect {
+            Effect::SetConfig(_) => spec.name == "config|set" && !moves && !connection.is_of_node,
+            Effect::Pause { .. } | Effect::Unpause => covers_all_nodes,
+            _ => false,
+        };
         state.connection = connection;
         if let Effect::CheckLogin(login) = effect {
             *context.scratch = bytes;
@@ -73,6 +79,11 @@ impl Clients {
                 return self.parked.savers.wait(asked, true, context);
             }
             context.out.final_save = final_save;
+        }
+        if holds_everywhere && !self.settings.is_standalone() && may_be_enabled(context) {
+            self.change_everywhere(&effect, ticket, &bytes, context);
+            *context.scratch = bytes;
+            return;
         }
         if effect == Effect::Monitor {
             self.monitors.add(ticket);
@@ -327,14 +338,24 @@ impl Clients {
                 Reply::new(bytes, proto).count(ended.into());
             }
             Effect::SetConfig(ref changes) => {
-                self.settings.apply(changes);
+                changes.all().for_each(|(name, _)| self.everywhere.replace(name));
                 context.out.settings.extend(changes.named());
-                self.idle = Idle::new(&self.settings, now.mono);
-                self.checks.configure(&self.settings);
-                self.delays.configure(&self.settings, context);
+                self.apply_settings(changes, context);
             }
             Effect::ResetCounters => self.reset_counters(context),
         }
+    }
+
+    /// Lets this engine act on new settings.
+    pub(in crate::engine::clients) fn apply_settings(
+        &mut self,
+        changes: &Changes,
+        context: &mut Context<'_>,
+    ) {
+        self.settings.apply(changes);
+        self.idle = Idle::new(&self.settings, context.now.mono);
+        self.checks.configure(&self.settings);
+        self.delays.configure(&self.settings, context);
     }
 
     fn reset_counters(&mut self, context: &mut Context<'_>) {

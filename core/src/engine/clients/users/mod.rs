@@ -1,9 +1,10 @@
 //! An engine's copy of the users of the cluster, which the first partition keeps.
 //!
-//! An engine with a replica of that partition reads it there; the others ask for changes. Until a
-//! leader has confirmed its copy, an engine runs no command that needs rights. Its disk may lack
-//! the removal of a user. If no leader can be asked for long, the engine uses the copy of another
-//! node. It assumes that there are no users only if no node within reach knows of any.
+//! An engine with a replica of that partition reads it there, and engines
+//! [pass changes on](super::everywhere) to each other. Until a leader has confirmed its copy, an
+//! engine runs no command that needs rights. Its disk may lack the removal of a user. If no leader
+//! can be asked for long, the engine uses the copy of another node. It assumes that there are no
+//! users only if no node within reach knows of any.
 //!
 //! Eventual keyspaces cannot wait for a leader. For them, the engine falls back to the newest copy
 //! that it or another node has stored, and never assumes anything.
@@ -17,6 +18,7 @@ mod relogins;
 pub(in crate::engine) mod users_copy;
 
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::hint::cold_path;
 
 use crate::bytes::{Malformed, Reader};
@@ -28,6 +30,7 @@ use crate::engine::clients::StoredCommand;
 use crate::engine::clients::admit::migration::bars_waiter;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::backup::needs_no_leader;
+use crate::engine::clients::everywhere;
 use crate::engine::clients::pubsub::channels;
 use crate::engine::clients::route::router::Router;
 use crate::engine::clients::users::relogins::Relogins;
@@ -44,7 +47,7 @@ use crate::ring::{Change, Ring};
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
-/// How often an engine without a replica of the first partition asks for changes.
+/// How often an engine asks for changes, as long as no other one would send them.
 const ASK_EVERY: Span = Span::millis(1_000);
 /// How soon it asks again while no leader answers.
 const ASK_AGAIN: Span = Span::millis(250);
@@ -96,6 +99,8 @@ pub(in crate::engine) struct Users {
     pub(in crate::engine) stored: UsersCopy,
     /// Whether the copy in use is from a disk. Any answer of a leader replaces it.
     uses_stored: bool,
+    /// Whether the copy has changed since the last turn.
+    pub(super) has_changed: bool,
 }
 
 impl Users {
@@ -122,6 +127,7 @@ impl Users {
             loaded_by: now.plus(config.timing.patience),
             stored,
             uses_stored: false,
+            has_changed: false,
         }
     }
 
@@ -145,11 +151,11 @@ impl Users {
         self.known && self.as_of.0 == keeper
     }
 
-    /// Whether the copy is from later than an entry. A log that has lost its end goes on at lower
+    /// Compares the place of the copy with an entry. A log that has lost its end goes on at lower
     /// indexes, so the terms decide first.
-    fn is_after(&self, (keeper, index): (PartitionId, Index), term: Option<Term>) -> bool {
+    fn compare(&self, (keeper, index): (PartitionId, Index), term: Option<Term>) -> Ordering {
         let (own, other) = self.term.zip(term).unwrap_or_default();
-        (self.as_of.0, own, self.as_of.1) > (keeper, other, index)
+        (self.as_of.0, own, self.as_of.1).cmp(&(keeper, other, index))
     }
 
     /// Whether clients can log in.
@@ -352,7 +358,7 @@ impl Users {
             let as_of = (keeper, replica.base.applied());
             let digest = replica.base.store.digest_of(Keyspace::USERS);
             let term = || Some(replica.base.applied_term());
-            if digest != self.digest && !self.is_after(as_of, term()) {
+            if digest != self.digest && self.compare(as_of, term()).is_le() {
                 self.load(as_of, term(), digest, kept_users(&replica.base.store), context);
             } else if self.term.is_none() && as_of >= self.as_of {
                 self.as_of = as_of;
@@ -367,9 +373,14 @@ impl Users {
         if !context.ring.eventual_keyspaces().is_empty() {
             self.keep_copy(context);
         }
-        let as_in_ring = context.peers.large && context.ring.users() == self.digest;
+        // A node of a large cluster may be in contact with no other.
+        let is_current = if context.peers.large {
+            context.ring.users() == self.digest
+        } else {
+            everywhere::is_enabled(context)
+        };
         let has_replica = partitions.replica(keeper).is_some_and(|it| !it.sparing.is_behind());
-        self.polls = !self.follows(keeper) || !(as_in_ring || has_replica);
+        self.polls = !self.follows(keeper) || !(is_current || has_replica);
         // After an answer, held clients go on.
         self.urgent |= self.heard.is_some();
         context.peers.has_users = self.exist();
@@ -427,7 +438,8 @@ impl Users {
         if asked {
             // Once there are users, clients need a login.
             self.hearsay &= self.accounts.restricted();
-        } else if !self.on_disk && !self.accounts.restricted() {
+        } else if self.term.is_some() || !self.on_disk && !self.accounts.restricted() {
+            // Another node has sent its copy unasked, or nothing hints at any user.
             self.urgent |= !self.hearsay;
             self.hearsay = true;
         }
@@ -453,14 +465,41 @@ impl Users {
 
     /// Sends the copy of this engine to another one, on this or another node.
     pub(super) fn tell(&self, to: NodeId, query: &Query, context: &mut Context<'_>) {
+        let bytes = self.encode();
+        let (partition, list) = self.version();
+        let finding = Finding::Users(UserList { users: Some(&bytes), ..list });
+        context.answer_query(to, &Query { partition, ..*query }.reply(finding));
+    }
+
+    /// The partition of the copy, and a list that has its place but no rules.
+    pub(super) fn version(&self) -> (PartitionId, UserList<'static>) {
+        let Self { as_of: (keeper, as_of), term, digest, .. } = *self;
+        (keeper, UserList { as_of, term, digest, confirmed: false, users: None })
+    }
+
+    /// The names and rules, for a [`UserList`].
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         put_users(&self.kept, &mut bytes);
-        let (partition, as_of) = self.as_of;
-        let digest = self.digest;
-        let users = Some(bytes.as_slice());
-        let term = self.term;
-        let finding = Finding::Users(UserList { as_of, term, digest, confirmed: false, users });
-        context.answer_query(to, &Query { partition, ..*query }.reply(finding));
+        bytes
+    }
+
+    /// Takes the copy of another engine if it is later. Returns how the users here compare with it
+    /// then. A copy without a term is from a disk, so no engine needs it.
+    pub(super) fn merge(
+        &mut self,
+        keeper: PartitionId,
+        list: &UserList<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<Ordering, Malformed> {
+        let users = list.users.map(pairs).transpose()?;
+        if list.term.is_some() {
+            self.advance(keeper, list, users, context);
+        }
+        let order = self.compare((keeper, list.as_of), list.term);
+        let later_term = if order.is_gt() { self.term } else { list.term };
+        let differ = self.digest != list.digest && later_term.is_some();
+        Ok(if differ { order } else { Ordering::Equal })
     }
 
     /// Takes users from a replica of the first partition, or the copy of another engine.
@@ -485,20 +524,34 @@ impl Users {
         } else {
             self.hearsay = true;
         }
-        let as_of = (keeper, list.as_of);
-        if !self.is_after(as_of, list.term) {
-            // The same users have another digest in another partition.
-            if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
-                self.as_of = as_of;
-                self.term = list.term;
-                self.digest = list.digest;
-            } else if let Some(users) = users {
-                self.load(as_of, list.term, list.digest, users, context);
-            }
-        }
+        self.advance(keeper, list, users, context);
         self.known |= list.confirmed;
-        self.uses_stored &= !list.confirmed;
         context.peers.has_users = self.exist();
+    }
+
+    /// Moves the copy on to the place of a list, unless it is past that, or lacks the `users`.
+    fn advance(
+        &mut self,
+        keeper: PartitionId,
+        list: &UserList<'_>,
+        users: Option<Kept>,
+        context: &mut Context<'_>,
+    ) {
+        let as_of = (keeper, list.as_of);
+        if self.compare(as_of, list.term).is_gt() {
+            return;
+        }
+        // The same users have another digest in another partition.
+        if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
+            self.as_of = as_of;
+            self.term = list.term;
+            self.digest = list.digest;
+        } else if let Some(users) = users {
+            self.load(as_of, list.term, list.digest, users, context);
+        } else {
+            return;
+        }
+        self.uses_stored = false;
     }
 
     #[cold]
@@ -515,6 +568,7 @@ impl Users {
         let users = kept.iter().map(|(name, rules)| (name.clone(), user(rules)));
         let before = core::mem::replace(&mut self.accounts, access::Users::new(users));
         self.kept = kept;
+        self.has_changed = true;
         self.as_of = as_of;
         self.term = term;
         self.digest = digest;
@@ -531,9 +585,10 @@ impl Users {
     fn follow(&mut self, before: &access::Users, context: &mut Context<'_>) {
         let mut doubted = Vec::new();
         for (id, client) in context.sessions.iter_mut() {
-            let connection = &mut client.connection;
-            let Some(account) = self.accounts.find(connection.user()) else {
-                if connection.within {
+            let Some(account) = self.accounts.find(client.connection.user()) else {
+                if client.awaits_change() {
+                    client.closing = true;
+                } else if client.connection.within {
                     client.closing = true;
                     context.out.closes.push(id);
                 } else {
@@ -542,7 +597,9 @@ impl Users {
                 continue;
             };
             // A copy that no leader had confirmed may have had a password that was already revoked.
-            let is_unsure = self.uses_stored || (!self.known && connection.authenticated);
+            let is_unconfirmed = !self.known || client.has_unsure_login;
+            let connection = &mut client.connection;
+            let is_unsure = self.uses_stored || (is_unconfirmed && connection.authenticated);
             let earlier = connection.account.as_ref().unwrap_or_else(|| before.default_account());
             if (connection.within || is_unsure)
                 && !connection.is_of_node

@@ -101,6 +101,8 @@ impl Relogins {
 fn close(id: ClientId, context: &mut Context<'_>) {
     if let Some(client) = context.sessions.client_mut(id) {
         client.closing = true;
-        context.out.closes.push(id);
+        if !client.awaits_change() {
+            context.out.closes.push(id);
+        }
     }
 }

@@ -127,13 +127,13 @@ impl<'a> Order<'a> {
     fn change_running_nodes(&mut self) {
         for at in self.positions(true) {
             let Needs { target, tunings, start, .. } = &self.needs[at];
-            if *start {
-                continue;
-            }
+            // Also before a restart, after which a node takes a `CONFIG SET` from the others.
             if !tunings.is_empty() {
                 self.steps.push(Step::Tune { target: target.clone(), settings: tunings.clone() });
             }
-            self.install(at);
+            if !*start {
+                self.install(at);
+            }
         }
     }
 

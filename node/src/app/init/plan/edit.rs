@@ -54,7 +54,7 @@ proxies = []
             "\n# For all nodes. `driftless config list` prints the names.\n[settings]".into(),
         );
         if beginning.is_for_balancer {
-            lines.push("cluster-wide-clients = true\nwithhold-moving = true".to_owned());
+            lines.push("withhold-moving = true".to_owned());
         }
         Ok(Self::parse(&(lines.join("\n") + "\n"))?)
     }

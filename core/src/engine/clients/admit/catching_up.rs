@@ -1,0 +1,143 @@
+//! An engine that was paused or cut off may have missed a change of the users, the settings or the
+//! pause. So a command waits until a majority of each of its partitions has
+//! [sent its state](crate::engine::clients::everywhere). The command needs those nodes anyway.
+
+use alloc::collections::BTreeMap;
+
+use crate::command::Scope;
+use crate::command::spec::flag::ADMIN;
+use crate::context::Context;
+use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
+use crate::engine::clients::everywhere::{self, Everywhere};
+use crate::engine::clients::route::router::{Router, homes_of};
+use crate::engine::clients::users::Users;
+use crate::ids::{NodeId, PartitionId};
+use crate::time::{Instant, Span};
+
+/// How long commands are refused after a wait in vain. Later ones wait again.
+const REFUSES_FOR: Span = Span::millis(1_000);
+
+/// The partitions whose nodes may know more than this engine.
+#[derive(Debug, Default)]
+pub(in crate::engine::clients) struct CatchingUp {
+    /// Each with the time since when it is so.
+    doubts: BTreeMap<PartitionId, (Doubt, Instant)>,
+    /// Whether there is any doubt.
+    is_behind: bool,
+    /// Whether this turn ends a pause of the process.
+    has_resumed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Doubt {
+    /// A majority is in reach, so its answers take a round trip.
+    Asked,
+    /// No majority is. A command would wait in a queue, and run when the nodes return.
+    OutOfReach,
+}
+
+impl CatchingUp {
+    #[inline(always)]
+    pub(super) fn check(
+        &self,
+        command: &Offered<'_>,
+        users: &Users,
+        context: &mut Context<'_>,
+    ) -> Verdict {
+        if self.is_behind { self.hold(command, users, context) } else { Ok(()) }
+    }
+
+    #[cold]
+    fn hold(&self, command: &Offered<'_>, users: &Users, context: &mut Context<'_>) -> Verdict {
+        let Offered { client, spec, args, keyspace, .. } = *command;
+        let now = context.now.mono;
+        let patience = context.config.timing.patience;
+        let partitioning = context.partitioning;
+        let client = context.sessions.client_mut(client).expect("it has just asked");
+        let is_login = matches!(spec.name, "auth" | "hello");
+        // The first command of a client logs it in, unless that needs a password.
+        client.has_unsure_login |= is_login || !client.connection.authenticated;
+        let is_admitted = users.has_admitted(client, context.config);
+        let needs_majority = match spec.scope {
+            _ if client.connection.is_of_node || command.queues => return Ok(()),
+            _ if command.eventual.is_some() || !users.ready() => return Ok(()),
+            Scope::Connection if !is_login && !spec.has(ADMIN) => return Ok(()),
+            Scope::Wait | Scope::Subscribe(_) | Scope::Unsubscribe(_) => return Ok(()),
+            Scope::Connection | Scope::WriteRing => false,
+            _ => is_admitted && !(client.connection.read_only && command.only_replies()),
+        };
+        wait_if(self.has_resumed)?;
+        let mut homes =
+            homes_of(spec, args, keyspace, partitioning).chain(command.watched).peekable();
+        let lacks_all = self.doubts.len() == partitioning.each_partition().count();
+        let is_keyless = homes.peek().is_none();
+        let of_keys = homes.filter_map(|id| self.doubts.get(&id));
+        let of_all =
+            self.doubts.values().filter(|it| is_keyless && (lacks_all || it.0 == Doubt::Asked));
+        // Without users, there is no right to lose during an outage.
+        let awaits_return = needs_majority && users.accounts.restricted();
+        let Some((_, since)) =
+            of_keys.chain(of_all).find(|it| awaits_return || it.0 == Doubt::Asked)
+        else {
+            return Ok(());
+        };
+        let waited = now.since(*since);
+        if !needs_majority {
+            return wait_if(waited < patience);
+        }
+        wait_if(waited.0 % (patience.0 + REFUSES_FOR.0) < patience.0)?;
+        Err(Stop::Refuse(Bar::Behind))
+    }
+
+    /// Holds commands until the next review.
+    pub(in crate::engine::clients) fn doubt_all(&mut self) {
+        self.is_behind = true;
+        self.has_resumed = true;
+    }
+
+    /// Judges the partitions anew, after answers or changes of contacts.
+    pub(in crate::engine::clients) fn review(
+        &mut self,
+        everywhere: &Everywhere,
+        router: &Router,
+        context: &mut Context<'_>,
+    ) {
+        let before = core::mem::take(&mut self.doubts);
+        let me = context.config.node;
+        let is_current = |node: NodeId| node == me || everywhere.is_current_with(node);
+        if everywhere::is_enabled(context) && !context.ring.nodes().all(is_current) {
+            let has_current = has_majority(is_current, context);
+            let has_connected = has_majority(|it| it == me || context.peers.connected(it), context);
+            for id in context.partitioning.each_partition().filter(|id| !has_current(*id)) {
+                let doubt = if has_connected(id) { Doubt::Asked } else { Doubt::OutOfReach };
+                // The voters of a leader may differ from those in the ring.
+                if doubt == Doubt::Asked || !router.leader(id).is_some_and(is_current) {
+                    let lasting = before.get(&id).copied().filter(|it| it.0 == doubt);
+                    self.doubts.insert(id, lasting.unwrap_or((doubt, context.now.mono)));
+                }
+            }
+        }
+        // The next turn takes the commands that were held back.
+        context.sessions.urgent |= core::mem::take(&mut self.has_resumed) || self.doubts != before;
+        if self.is_behind && self.doubts.is_empty() {
+            context.sessions.iter_mut().for_each(|(_, client)| client.has_unsure_login = false);
+        }
+        self.is_behind = !self.doubts.is_empty();
+    }
+}
+
+/// Tells whether a majority of a partition passes a test. In a large cluster, any neighbour stands
+/// in for a node that sends no heartbeats.
+fn has_majority(
+    passes: impl Fn(NodeId) -> bool,
+    context: &Context<'_>,
+) -> impl Fn(PartitionId) -> bool {
+    let neighbours = || context.peers.peers().iter().filter(|it| it.contact.neighbour);
+    let has_stand_in = neighbours().next().is_none() || neighbours().any(|it| passes(it.node));
+    let is_far = |node| !context.peers.peer(node).is_some_and(|it| it.contact.neighbour);
+    move |id| {
+        let voters = context.ring.row(id).voters();
+        let counts = |node: &&NodeId| passes(**node) || has_stand_in && is_far(**node);
+        2 * voters.iter().filter(counts).count() > voters.len()
+    }
+}
