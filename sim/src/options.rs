@@ -211,8 +211,8 @@ pub struct Workload {
     pub transactions: u64,
     /// Number of further clients whose transactions cross partitions.
     pub crossing: u64,
-    /// Whether those expect MSET, MGET and DEL to be atomic outside MULTI too.
-    pub atomic_multi_key: bool,
+    /// Whether those turn `atomic-multi-key` off, and send MSET, MGET and DEL only within MULTI.
+    pub splits_multi_key: bool,
     /// Whether a further client sets TTLs and reads them, in transactions and scripts too.
     pub timers: bool,
     /// Whether, beside any usual clients, further ones list, kill and unblock each other, and
@@ -446,7 +446,7 @@ impl Workload {
             waits: 0,
             transactions: 0,
             crossing: 0,
-            atomic_multi_key: false,
+            splits_multi_key: false,
             timers: false,
             cluster_wide: false,
             admins: false,

@@ -73,8 +73,8 @@ crate::tally::counted! {
         CrossingModelled,
         /// The coordinator runs a call on an excerpt. It counts once in a run.
         DraftedOnExcerpt,
-        /// Scripts of one client go to the coordinator together. It counts once in a run.
-        ScriptsPipelined,
+        /// Commands of one pipeline travel together. It counts once in a run.
+        CommandsPipelined,
         /// The notifications between two markers are compared with the model.
         NotificationsCompared,
         /// Those markers are of different leaders.

@@ -20,7 +20,6 @@ mod program;
 mod run;
 mod value;
 
-pub use compiler::outline::{Argument, HostCall, calls_only};
 pub use cost::{Limit, Limits};
 pub use library::{Library, LibraryBuilder};
 pub use number::parse_number;

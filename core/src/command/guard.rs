@@ -1,14 +1,13 @@
-//! Keeps the order of a connection when one of its scripts has to run again.
+//! Lets a partition hand a script back.
 //!
-//! A script may turn out to need another partition, or a locked key. Then it is rolled back, and
-//! its engine sends it to the coordinator. Later commands of its connection may be in the log
-//! already. So all of them carry a *guard*, which the rollback *breaks*.
+//! A script may turn out to need another partition, or a locked key. If it carries a *guard*, it is
+//! then rolled back, and its engine sends it again.
 //!
-//! **Invariant: once an operation has been handed back, so is each later one that follows it under
-//! the same guard.** A hidden key holds the highest broken generation, which only rises.
+//! Engines of release 0.7 send later commands of that connection meanwhile, under the same guard.
+//! The rollback *breaks* it, and old logs rely on this rule:
 //!
 //! A guard is `node u32 | engine u8 | group u8 | generation u64 | flags u8`. It ends the envelope
-//! of a script, or the first argument of EXEC. Other commands travel in a transaction of their own.
+//! of a script, or the first argument of EXEC.
 
 use alloc::vec::Vec;
 
@@ -17,13 +16,9 @@ use crate::command::scope::Scope;
 use crate::command::scripts::{Envelope, Retry};
 use crate::command::spec::Spec;
 use crate::command::transaction::guard_bytes;
-use crate::ids::{ClientId, EngineId, Key, Keyspace, NodeId};
+use crate::ids::{Key, Keyspace};
 use crate::resp::Args;
 use crate::store::{Store, Version};
-
-/// The connections of an engine share this many hidden keys in each partition. A broken guard also
-/// hands back the commands of others in its group, which only costs them time.
-const GROUPS: u32 = 64;
 
 /// The guard of some commands of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,22 +28,17 @@ pub(crate) struct Guard {
     /// Whether an earlier command under it may be open in the partition.
     follows: bool,
     /// Whether its transaction stands for one command, and gives the reply of that.
-    pub(crate) is_single: bool,
+    pub(super) is_single: bool,
     /// Whether its scripts have reached a locked key, and now wait for the end of all locks.
-    pub(crate) awaits_locks: bool,
+    awaits_locks: bool,
 }
 
 impl Guard {
     pub(super) const BYTES: usize = 15;
 
-    pub(crate) fn new(
-        (node, engine, client): (NodeId, EngineId, ClientId),
-        generation: u64,
-        follows: bool,
-    ) -> Self {
-        let [a, b, c, d] = node.0.to_le_bytes();
-        let group = [a, b, c, d, engine.0, (client.0 % GROUPS) as u8];
-        Self { group, generation, follows, is_single: false, awaits_locks: false }
+    /// The guard of a command that no other one follows.
+    pub(crate) fn new(awaits_locks: bool) -> Self {
+        Self { group: [0; 6], generation: 0, follows: false, is_single: false, awaits_locks }
     }
 
     /// Whether its scripts begin while keys are locked that they have not declared.

@@ -12,6 +12,7 @@ use core::cell::Cell;
 use core::ops::Range;
 
 use crate::command::budget::Budget;
+use crate::command::dates::Date;
 use crate::command::keys::target_keyspace;
 use crate::command::keyspaces::{MOVE, keyspace_in};
 use crate::command::operation::{Command, command_of, names_its_keys};
@@ -44,6 +45,8 @@ pub struct LongCommand {
     skew: i64,
     /// Only in the twin of an operation with scripts.
     rerun: Option<Box<Rerun>>,
+    /// Follows the reply to a dated read.
+    date: Option<Date>,
 }
 
 /// The arguments of a command.
@@ -189,7 +192,7 @@ impl LongCommand {
         let args = OwnedArgs::Write { batch: op.to_vec(), operation: 0..op.len() };
         let most = usize::MAX;
         let rerun = Some(rerun.into());
-        Self { spec, keyspace, proto, args, store, state, most, skew: 0, rerun }
+        Self { spec, keyspace, proto, args, store, state, most, skew: 0, rerun, date: None }
     }
 
     /// A write that has stopped: an operation in a batch.
@@ -232,6 +235,7 @@ impl LongCommand {
             most: usize::MAX,
             skew: 0,
             rerun: None,
+            date: None,
         }
     }
 
@@ -357,9 +361,13 @@ impl LongCommand {
         part
     }
 
+    pub(crate) fn dated(self, date: Option<Date>) -> Self {
+        Self { date, ..self }
+    }
+
     /// Runs the command.
     pub fn run(self) -> LongResult {
-        let Self { spec, keyspace, proto, args, mut store, state, most, skew, .. } = self;
+        let Self { spec, keyspace, proto, args, mut store, state, most, skew, date, .. } = self;
         let mut buffer = ArgsBuffer::default();
         let mut bytes = Vec::new();
         let command = Queued { spec, keyspace, args: args.decode(&mut buffer) };
@@ -386,6 +394,7 @@ impl LongCommand {
         };
         assert_ne!(outcome, Outcome::Long, "it has no limit of steps");
         store.end_loan();
+        date.inspect(|date| date.put(&mut bytes));
         bytes.shrink_to(bytes.len() + bytes.len() / 8);
         let reply = (outcome == Outcome::Done).then_some(bytes);
         // The keys of a read are dropped here. That may free many pages.

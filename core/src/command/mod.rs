@@ -21,6 +21,7 @@ pub mod contents;
 mod cost;
 mod counting;
 mod cursor;
+mod dates;
 mod dump;
 mod edition;
 mod events;
@@ -85,9 +86,9 @@ mod watch;
 pub(crate) use accessed::{access_hash, accessed_by, counts_as_access};
 pub(crate) use across::accessed_by_calls;
 pub(crate) use across::{
-    Batch, BatchLimits, Draft, DraftLimits, Excerpt, Execution, Host, LOCKED, LongPiece, Next,
-    Pass, Piece, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, each_command, join_scripts,
-    may_cross, meets_locks, refuses_locked,
+    Batch, BatchLimits, Draft, DraftLimits, Excerpt, Execution, Horizons, Host, LOCKED, LongPiece,
+    Next, Pass, Piece, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, dated_replies,
+    each_command, may_cross, meets_locks, refuses_locked,
 };
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};
@@ -103,6 +104,7 @@ use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use counting::Counting;
 pub(crate) use cursor::{Cursor, ScanStep};
+pub(crate) use dates::Date;
 pub(crate) use eventual::rewrites;
 pub use eventual::{Merging, Reason};
 pub(crate) use eventual::{Unmergeable, refusal_in_eventual};
@@ -151,12 +153,11 @@ pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
     ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, steps_of_turn,
 };
-pub(crate) use scripts::{
-    FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, is_confined, via_node,
-};
+pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, via_node};
 pub(crate) use search::{
-    FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext, Question, SEARCH_STEPS_AN_ITEM,
-    StepLimit, is_slow_step, refusal_of_definition,
+    FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext, Question,
+    REPLACED as SEARCH_REPLACED, SEARCH_STEPS_AN_ITEM, StepLimit, is_slow_step,
+    refusal_of_definition,
 };
 pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};
@@ -166,7 +167,7 @@ pub(crate) use streams::idle::{count_pending, longest_idle};
 pub(crate) use streams::waiting::{Awaited, first_try, later_try};
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
 pub(crate) use tables::DBSIZE;
-pub use transaction::{Collected, may_join};
+pub use transaction::{Collected, may_join, may_join_from_0_8};
 pub(crate) use transaction::{EXEC, Queued, answers_most, answers_too_long, queued_in};
 pub use users::kept_users;
 pub(crate) use uses::{Use, uses};

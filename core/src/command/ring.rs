@@ -219,7 +219,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("leaders-zone", settings.leaders_zone.as_deref().unwrap_or("any")),
     ];
     texts.extend((!ring.wanted_colocation().is_empty()).then_some(("colocate", &*prefixes)));
-    texts.extend(ring.has_atomic_multi_key().then_some(("atomic-multi-key", "yes")));
+    texts.push(("atomic-multi-key", if ring.has_atomic_multi_key() { "yes" } else { "no" }));
     let migration = Some(ring.migration()).filter(|it| *it != Migration::None);
     texts.extend(migration.map(|it| (MIGRATION, it.name())));
     let unusual = settings.ack.iter().enumerate().filter(|(_, ack)| **ack != Ack::Majority);

@@ -28,6 +28,7 @@ use crate::command::reading_transaction;
 use crate::command::restore::{RESTORE_MODULE, is_of_module};
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
+use crate::command::search::FT_SEARCH;
 use crate::command::spec::access::RO;
 use crate::command::spec::category::TRANSACTION;
 use crate::command::spec::flag::{
@@ -188,7 +189,7 @@ impl Collected {
         may
     }
 
-    /// Gives each script one more argument: its envelope, which may depend on its place.
+    /// Gives each script and query one more argument: its envelope, which may depend on its place.
     pub(crate) fn add_envelopes(&mut self, envelope: impl Fn(usize, &Spec, &Args<'_>) -> Vec<u8>) {
         let bytes = core::mem::take(self).finish();
         let mut buffer = ArgsBuffer::default();
@@ -202,7 +203,7 @@ impl Collected {
         let mut words = Vec::new();
         for (place, Queued { spec, keyspace, args }) in commands.into_iter().enumerate() {
             self.is_switched = protos.is_switched(place);
-            let last = spec.runs_script().then(|| envelope(place, spec, &args));
+            let last = spec.has_envelope().then(|| envelope(place, spec, &args));
             let all: Vec<&[u8]> = args.iter().chain(last.as_deref()).collect();
             self.add_as(Some(spec), keyspace, &places.compose(&mut words, &all));
         }
@@ -218,7 +219,7 @@ impl Collected {
         }
         for (place, Queued { spec, keyspace, args }) in commands.into_iter().enumerate() {
             collected.is_switched = protos.is_switched(place);
-            let own = args.part(0, args.len() - usize::from(spec.runs_script()));
+            let own = args.part(0, args.len() - usize::from(spec.has_envelope()));
             collected.add_as(Some(spec), keyspace, &own.expect("a script has an envelope"));
         }
         collected
@@ -266,7 +267,7 @@ impl Collected {
     }
 
     /// The complete arguments, with some bytes behind the number of watched keys.
-    fn finish_with(self, detail: &[u8]) -> Vec<u8> {
+    pub(super) fn finish_with(self, detail: &[u8]) -> Vec<u8> {
         let mut bytes = self.finish();
         patch_u32(&mut bytes, WATCHED_AT - 4, 4 + detail.len() as u32);
         bytes.splice(WATCHED_AT + 4..WATCHED_AT + 4, detail.iter().copied());
@@ -342,7 +343,7 @@ impl<'a> Transaction<'a> {
                 (found, mark) if found == mark.as_slice() => spec,
                 _ => return Err(Malformed),
             };
-            if !may_join(spec) {
+            if !may_join(spec) && !may_join_from_0_8(spec) {
                 return Err(Malformed);
             }
             let is_earlier = first & CURRENT == 0 && spec.revision.is_some();
@@ -492,6 +493,12 @@ pub fn may_join(spec: &Spec) -> bool {
         | Scope::WriteUsers
         | Scope::WriteRing => false,
     }
+}
+
+/// The same for commands that are part of a transaction only from the level of release 0.8 on. A
+/// query takes it to the coordinator.
+pub fn may_join_from_0_8(spec: &Spec) -> bool {
+    spec.uses_texts() || spec.id == FT_SEARCH
 }
 
 /// EXEC: all commands, or none if a watched key has changed. Nothing comes between them.

@@ -68,7 +68,7 @@ impl Default for ClientSettings {
         Self {
             memory_bytes: 0,
             timeout_s: 0,
-            ordered_pipelines: false,
+            ordered_pipelines: true,
             slow_from_us: 10_000,
             slow_entries: 128,
             spike_from_ms: 0,

@@ -6,7 +6,7 @@ use crate::command::spec::flag::READONLY;
 use crate::command::{Found, Queued, Scope, Spec};
 use crate::entry::Forwarded;
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
-use crate::message::{self, Answer, Fate, Ticket};
+use crate::message::{self, Answer, Fate, Manner, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Instant;
 
@@ -21,8 +21,7 @@ pub(crate) struct Request<'a> {
     /// Its permanent name, if it is a forwarded write. A read that is sent again may have the name
     /// of a later write of its client, which it must not see.
     pub(crate) forwarded: Option<Forwarded>,
-    /// Whether it is answered with OK once the leader has it on disk.
-    pub(crate) local: bool,
+    pub(crate) manner: Manner,
 }
 
 impl<'a> Request<'a> {
@@ -41,7 +40,7 @@ pub(crate) struct StoredRequest {
     pub(crate) proto: Proto,
     pub(crate) args: Vec<u8>,
     pub(crate) forwarded: Option<Forwarded>,
-    local: bool,
+    manner: Manner,
     /// When it began to wait.
     pub(crate) since: Instant,
 }
@@ -49,14 +48,14 @@ pub(crate) struct StoredRequest {
 impl StoredRequest {
     pub(crate) fn new(request: &Request<'_>, since: Instant) -> Self {
         let args = request.args.encoded();
-        let Request { origin, spec, keyspace, proto, forwarded, local, .. } = *request;
-        Self { origin, spec, keyspace, proto, args, forwarded, local, since }
+        let Request { origin, spec, keyspace, proto, forwarded, manner, .. } = *request;
+        Self { origin, spec, keyspace, proto, args, forwarded, manner, since }
     }
 
     pub(crate) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
-        let Self { origin, spec, keyspace, proto, forwarded, local, .. } = *self;
+        let Self { origin, spec, keyspace, proto, forwarded, manner, .. } = *self;
         let args = buffer.decode(&self.args).expect("it was encoded here");
-        Request { origin, spec, keyspace, proto, args, forwarded, local }
+        Request { origin, spec, keyspace, proto, args, forwarded, manner }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::command::{CommandId, Scope, Spec, consulted, reads_any, written};
+use crate::command::{CommandId, Scope, Spec, reads_any, written};
 use crate::ids::{ClientId, EngineId};
 use crate::resp::Args;
 
@@ -23,13 +23,6 @@ impl Written {
             return;
         }
         written(spec, args, |name| {
-            self.0.insert((client, name.map(xxhash_rust::xxh3::xxh3_64)));
-        });
-    }
-
-    /// Adds the keys that a write only reads. An earlier read must not find them newer than it has.
-    pub(crate) fn add_consulted(&mut self, client: Client, spec: &Spec, args: &Args<'_>) {
-        consulted(spec, args, &mut |name| {
             self.0.insert((client, name.map(xxhash_rust::xxh3::xxh3_64)));
         });
     }

@@ -46,7 +46,7 @@ impl Engine {
         }
         clients.reroute(partitions, context);
         clients.resume(partitions, context);
-        clients.parked.submitter.go_on(&clients.router, &clients.resharding, partitions, context);
+        clients.parked.submitter.go_on(&clients.router, partitions, context);
         clients.parked.ranges.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.parked.searches.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.transactions.go_on(partitions, context);
@@ -147,7 +147,9 @@ impl Engine {
         sooner(clients.parked.waits.wake(), "wait");
         sooner(shared.sessions.unconfirmed.wake(), "local write");
         sooner(clients.backups.wake(), "backup");
-        sooner(clients.parked.submitter.wake(clients.resharding.is_paused(now)), "submission");
+        sooner(clients.parked.submitter.wake(), "submission");
+        let sends = |id| !clients.resharding.rests(id, (&shared.sessions, &shared.ring), now);
+        sooner(shared.sessions.turns().any(sends).then_some(now), "pipeline");
         sooner(clients.parked.searches.wake(clients.resharding.is_paused(now)), "search");
         sooner(clients.transactions.due, "coordinator");
         sooner(partitions.shadows.wake(), "hold");

@@ -131,7 +131,7 @@ impl Turn<'_> {
             context.sessions.handed_writes.note(from, ticket);
         }
         let request =
-            Request { origin, spec, keyspace, proto, args, forwarded: None, local: agreed.local };
+            Request { origin, spec, keyspace, proto, args, forwarded: None, manner: agreed.manner };
         clients.router.dispatch(partition, &request, agreed, partitions, context);
     }
 }

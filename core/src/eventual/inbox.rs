@@ -8,7 +8,7 @@ use crate::command::{self, Scope};
 use crate::context::{Arrival, Context, Origin, Receiver, Request};
 use crate::eventual::uses_keys;
 use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{Command, Fate};
+use crate::message::{Command, Fate, Manner};
 use crate::resp::ArgsBuffer;
 use crate::time::Instant;
 
@@ -148,5 +148,5 @@ pub(super) fn open<'a>(
         return Err(Malformed);
     }
     let origin = Origin::Peer { node: from, life, attempt, id };
-    Ok(Request { origin, spec, keyspace, proto, args, forwarded: None, local: false })
+    Ok(Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual })
 }

@@ -23,7 +23,7 @@ use crate::context::{
 };
 use crate::eventual::choice::is_too_slow;
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
-use crate::message::{Answer, Command, Eventual, Fate};
+use crate::message::{Answer, Command, Eventual, Fate, Manner};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Ack, Level};
 use crate::time::{Instant, Span, WallTime};
@@ -66,7 +66,7 @@ impl Item {
     pub(super) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
         let Self { origin, spec, keyspace, proto, .. } = *self;
         let args = buffer.decode(&self.args).expect("it was encoded here");
-        Request { origin, spec, keyspace, proto, args, forwarded: None, local: false }
+        Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual }
     }
 
     fn client(&self) -> Client {

@@ -18,6 +18,7 @@ use super::{
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::message::Manner;
 use crate::peers::{DiskReport, LivesReport, SnapshotStage};
 use crate::resp::Proto;
 use crate::time::{Span, Stamp, WallTime};
@@ -316,7 +317,7 @@ fn take_agreed(reader: &mut Reader<'_>) -> Result<Agreed, Malformed> {
     Ok(Agreed {
         moves: bits & 1 != 0,
         stale: bits & 2 != 0,
-        local: bits & 4 != 0,
+        manner: *Manner::ALL.get(usize::from(reader.u8()?)).ok_or(Malformed)?,
         eventual,
         all_nodes: bits & 8 != 0,
     })
@@ -403,11 +404,16 @@ fn take_forward<'a>(
     let place = reader.u64()?;
     let id = reader.u64()?;
     let write = if flag(reader.u8()?)? { Some(take_sequence(reader)?) } else { None };
-    let local = flag(reader.u8()?)?;
+    let manner = match reader.u8()? {
+        0 => Manner::Usual,
+        1 => Manner::Local,
+        2 => Manner::Dated,
+        _ => return Err(Malformed),
+    };
     let proto = take_proto(reader)?;
     let keyspace = take_keyspace(reader)?;
     let args = take_args(reader)?;
-    Ok(Forward { partition, term, life, attempt, place, id, write, local, proto, keyspace, args })
+    Ok(Forward { partition, term, life, attempt, place, id, write, manner, proto, keyspace, args })
 }
 
 fn take_handoff<'a>(reader: &mut Reader<'a>) -> Result<Handoff<'a>, Malformed> {

@@ -378,7 +378,7 @@ fn put_forward(buffer: &mut Vec<u8>, forward: &Forward<'_>) -> usize {
     if let Some(write) = &forward.write {
         put_sequence(buffer, write);
     }
-    put_u8(buffer, u8::from(forward.local));
+    put_u8(buffer, forward.manner.code());
     put_proto(buffer, forward.proto);
     put_u8(buffer, forward.keyspace.0);
     put_bytes(buffer, forward.args);
@@ -448,10 +448,11 @@ fn put_handoff(buffer: &mut Vec<u8>, handoff: &Handoff<'_>) -> usize {
     put_ticket(buffer, handoff.ticket);
     put_proto(buffer, handoff.proto);
     put_u8(buffer, handoff.keyspace.0);
-    let Agreed { moves, stale, local, eventual, all_nodes } = handoff.agreed;
+    let Agreed { moves, stale, manner, eventual, all_nodes } = handoff.agreed;
     let level = eventual.map_or(0, |level| eventual::code_of(level) + 1);
-    let flags = u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2;
+    let flags = u8::from(moves) | u8::from(stale) << 1;
     put_u8(buffer, flags | u8::from(all_nodes) << 3 | level << 4);
+    put_u8(buffer, manner as u8);
     put_bytes(buffer, handoff.args);
     start
 }

@@ -372,12 +372,38 @@ pub(crate) struct Forward<'a> {
     /// The number of the command in the sender's outbox.
     pub(crate) id: u64,
     pub(crate) write: Option<Sequence>,
-    /// See [`Agreed::local`].
-    pub(crate) local: bool,
+    pub(crate) manner: Manner,
     pub(crate) proto: Proto,
     pub(crate) keyspace: Keyspace,
     /// [`crate::resp::Args::put`].
     pub(crate) args: &'a [u8],
+}
+
+/// When and how a leader answers a command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Manner {
+    #[default]
+    Usual,
+    /// A write gets OK once the leader has it on disk.
+    Local,
+    /// A read or a message follows an open write of its connection. It waits until the leader has
+    /// committed all that it has taken, since that write could still move to a later place.
+    AfterWrites,
+    /// The reply to a read is followed by its [`Date`](crate::command::Date).
+    Dated,
+}
+
+impl Manner {
+    const ALL: [Self; 4] = [Self::Usual, Self::Local, Self::AfterWrites, Self::Dated];
+
+    /// Its code between nodes. A leader tells two of them apart by whether the command writes.
+    fn code(self) -> u8 {
+        match self {
+            Self::Usual => 0,
+            Self::Local | Self::AfterWrites => 1,
+            Self::Dated => 2,
+        }
+    }
 }
 
 /// The permanent name of a forwarded write. A second write of the same name has no effect.
@@ -479,8 +505,7 @@ pub(crate) struct Agreed {
     pub(crate) moves: bool,
     /// It accepts an answer from the replica here, if that is fresh enough.
     pub(crate) stale: bool,
-    /// It accepts OK once the leader has the write on disk.
-    pub(crate) local: bool,
+    pub(crate) manner: Manner,
     /// The keyspace is eventual, so any replica may answer. A write waits for this level.
     pub(crate) eventual: Option<Ack>,
     /// Its command on connections covers those of all nodes.

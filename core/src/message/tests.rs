@@ -18,6 +18,7 @@ use crate::budget::allowance::{Class, PermitId, Request, Response};
 use crate::bytes::Malformed;
 use crate::dots::Dot;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::message::Manner;
 use crate::resp::Proto;
 use crate::room::{Occupancy, Policy, Serial, Usage};
 use crate::time::{Instant, Span, WallTime};
@@ -460,7 +461,7 @@ fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
 fn commands_and_their_answers_come_back() {
     for write in [None, Some(Sequence { life: Life(2), number: 5, settled: 4 })] {
         check(&Message::Forward(Forward {
-            local: true,
+            manner: Manner::Local,
             partition: PARTITION,
             term: TERM,
             life: Life(2),
@@ -500,7 +501,7 @@ fn commands_and_their_answers_come_back() {
         proto: Proto::Resp2,
         keyspace: Keyspace(15),
         agreed: Agreed {
-            local: true,
+            manner: Manner::Local,
             moves: false,
             stale: true,
             all_nodes: true,

@@ -150,15 +150,15 @@ impl Ring {
 
     /// Changes a setting as operators write it.
     pub(crate) fn set_by_name(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let (switch, values) = match name {
+        let values = match name {
             COLOCATE => return self.set_colocation(value),
             MIGRATION => return self.set_migration(value),
             VIRTUAL_NODES => return self.set_virtual_nodes(value),
-            THIRD_REPLICA => (&mut self.third_replica, "on or off"),
-            ATOMIC_MULTI_KEY => (&mut self.atomic_multi_key, "yes or no"),
+            THIRD_REPLICA => "on or off",
+            ATOMIC_MULTI_KEY => "yes or no",
             _ => return self.set(Setting::parse(name, value)?),
         };
-        *switch = match value {
+        let is_on = match value {
             _ if self.level < Level::RELEASE_0_3 => {
                 return Err(format!("{name} needs `driftless ring upgrade` first"));
             }
@@ -166,6 +166,11 @@ impl Ring {
             "off" | "no" => false,
             _ => return Err(format!("{name} must be {values}")),
         };
+        if name == THIRD_REPLICA {
+            self.third_replica = is_on;
+        } else {
+            self.atomic_multi_key = (is_on || self.level >= Level::RELEASE_0_8).then_some(is_on);
+        }
         self.epoch.0 += 1;
         Ok(())
     }

@@ -26,7 +26,7 @@ impl Ring {
             ("grace-s", (*grace_s != usual.grace_s).then(|| grace_s.to_string())),
             ("leaders-zone", leaders_zone.clone()),
             ("move-mb", (*move_mb != usual.move_mb).then(|| move_mb.to_string())),
-            (ATOMIC_MULTI_KEY, self.atomic_multi_key.then(|| "yes".into())),
+            (ATOMIC_MULTI_KEY, (!self.has_atomic_multi_key()).then(|| "no".into())),
             (COLOCATE, is_own_list.then(|| self.colocation.to_string())),
             (VIRTUAL_NODES, virtual_nodes.map(|it| it.to_string())),
         ];

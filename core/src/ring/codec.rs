@@ -44,6 +44,8 @@ const PREFIXES_FOLLOW: u8 = 8;
 /// From [`Level::RELEASE_0_4`] on, the two bits from this one up hold the [`Migration`].
 const MIGRATION_SHIFT: u8 = 4;
 const VIRTUAL_NODES_FOLLOW: u8 = 64;
+/// From [`Level::RELEASE_0_8`] on. An earlier ring cannot tell that choice from the lack of one.
+const SPLITS_MULTI_KEY: u8 = 128;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -128,7 +130,7 @@ impl Ring {
             rows: Rows::take(reader)?,
             level: Level::FIRST,
             third_replica: false,
-            atomic_multi_key: false,
+            atomic_multi_key: None,
             migration: Migration::None,
             colocation: Colocation::NONE,
             virtual_nodes: None,
@@ -188,7 +190,8 @@ impl Ring {
         };
         let flag = |is_set, flag| if is_set { flag } else { 0 };
         list | flag(self.third_replica, THIRD_REPLICA)
-            | flag(self.atomic_multi_key, ATOMIC_MULTI_KEY)
+            | flag(self.atomic_multi_key == Some(true), ATOMIC_MULTI_KEY)
+            | flag(self.atomic_multi_key == Some(false), SPLITS_MULTI_KEY)
             | flag(self.virtual_nodes.is_some(), VIRTUAL_NODES_FOLLOW)
             | (self.migration as u8) << MIGRATION_SHIFT
     }
@@ -206,7 +209,11 @@ impl Ring {
     fn take_flags(&mut self, reader: &mut Reader<'_>) -> Result<(), Malformed> {
         let flags = reader.u8()?;
         self.third_replica = flags & THIRD_REPLICA != 0;
-        self.atomic_multi_key = flags & ATOMIC_MULTI_KEY != 0;
+        if flags & ATOMIC_MULTI_KEY != 0 {
+            self.atomic_multi_key = Some(true);
+        } else if flags & SPLITS_MULTI_KEY != 0 && self.level >= Level::RELEASE_0_8 {
+            self.atomic_multi_key = Some(false);
+        }
         if self.level >= Level::RELEASE_0_4 {
             self.migration = Migration::ALL[usize::from(flags >> MIGRATION_SHIFT & 3)];
         }

@@ -74,8 +74,8 @@ pub struct Ring {
     level: Level,
     /// See [`Ring::consensus_factor`].
     third_replica: bool,
-    /// See [`Ring::has_atomic_multi_key`].
-    atomic_multi_key: bool,
+    /// The choice of an operator: see [`Ring::has_atomic_multi_key`].
+    atomic_multi_key: Option<bool>,
     migration: Migration,
     /// See [`Ring::wanted_colocation`].
     colocation: Colocation,
@@ -183,7 +183,7 @@ impl Ring {
             rows,
             level: Level::FIRST,
             third_replica: false,
-            atomic_multi_key: false,
+            atomic_multi_key: None,
             migration: Migration::None,
             colocation: Colocation::NONE,
             virtual_nodes: None,
@@ -276,10 +276,11 @@ impl Ring {
         &self.settings
     }
 
-    /// Whether `MSET`, `MGET` and `DEL` are atomic across partitions outside of transactions too.
+    /// Whether `MSET`, `MGET`, `KEYS` and their like are atomic across partitions outside of
+    /// transactions too.
     #[inline]
     pub fn has_atomic_multi_key(&self) -> bool {
-        self.atomic_multi_key
+        self.atomic_multi_key != Some(false)
     }
 
     /// The number of replicas that were ever assigned to a new node, without those of partition 0.

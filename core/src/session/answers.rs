@@ -67,7 +67,7 @@ impl Client {
     /// Whether the next answer may release other answers or messages, or close the connection.
     #[inline(always)]
     fn has_more_to_send(&self) -> bool {
-        self.stashed > 0 || !self.messages.is_empty() || self.parking.is_behind || self.closing
+        self.stashed > 0 || !self.messages.is_empty() || self.awaits_replies() || self.closing
     }
 
     /// Answers slot `at`: into the buffer if it is the oldest, else into the stash.

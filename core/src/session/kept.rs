@@ -1,10 +1,11 @@
 //! Commands that a partition may hand back with a [`Retry`]. Their slots keep them until the reply.
 //!
+//! **Invariant: no later command of its client begins while one is kept.**
+//!
 //! **Invariant: handed-back commands run again in their order, one at a time, and before any later
 //! command of their client begins.**
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::{Collected, Retry, Spec};
@@ -13,7 +14,6 @@ use crate::message::{Agreed, Ticket};
 use crate::outputs::Buffers;
 use crate::resp::Proto;
 use crate::session::{Client, Parked, Sessions, Slot, State};
-use crate::time::Instant;
 
 /// All that it takes to send a command again.
 #[derive(Debug)]
@@ -42,12 +42,10 @@ pub(crate) struct Route {
     pub(crate) as_read: bool,
     /// Whether that script may move to the partition of its first key.
     pub(crate) may_move: bool,
-    /// Whether its scripts may turn out to need other partitions.
-    pub(crate) may_leave: bool,
     /// Whether its scripts have reached a locked key.
     pub(crate) awaits_locks: bool,
-    /// Whether a resharding has replaced its partition. No guard keeps its order there, so it runs
-    /// again only after all earlier replies.
+    /// Whether a resharding has replaced its partition. It runs again only after all earlier
+    /// replies.
     pub(crate) is_gone: bool,
 }
 
@@ -55,8 +53,7 @@ impl Route {
     pub(crate) fn to(partition: PartitionId) -> Self {
         let as_read = false;
         let may_move = false;
-        let may_leave = false;
-        Self { partition, as_read, may_move, may_leave, awaits_locks: false, is_gone: false }
+        Self { partition, as_read, may_move, awaits_locks: false, is_gone: false }
     }
 }
 
@@ -74,6 +71,8 @@ impl Kept {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Undone {
     pub(crate) form: Form,
+    /// Whether its client waits for no earlier reply.
+    pub(crate) is_next: bool,
     /// Whether an earlier command of its client is handed back or runs anew. It must not pass it.
     pub(crate) is_behind: bool,
 }
@@ -93,78 +92,19 @@ pub(crate) enum Form {
 /// The kept commands of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Keeping {
-    /// The number of those without a reply, by partition.
-    open: Counts,
-    /// The same for those that may leave.
-    leaving: Counts,
-    /// The scripts that run as reads.
-    trials: usize,
+    /// The number of those without a reply.
+    open: usize,
     handed_back: usize,
     /// The sequence number after that of the last command that a resharding has handed back.
     anew_until: u64,
     pub(crate) bytes: usize,
-    /// The generation of their guards, and when the last script among them was sent.
-    pub(crate) generation: u64,
-    pub(crate) script_at: Instant,
 }
 
 impl Keeping {
-    /// Whether some command may still be handed back.
-    #[inline]
-    pub(crate) fn is_open(&self) -> bool {
-        !self.open.0.is_empty()
-    }
-
-    pub(crate) fn is_open_in(&self, partition: PartitionId) -> bool {
-        self.open.0.contains_key(&partition)
-    }
-
-    /// Whether a script that is open in another partition may come to use keys of this one.
-    pub(crate) fn may_leave_for(&self, partition: PartitionId) -> bool {
-        self.leaving.0.keys().any(|from| *from != partition)
-    }
-
     /// Whether the next command of the client has to wait.
     #[inline]
     pub(super) fn holds(&self) -> bool {
-        self.trials + self.handed_back > 0
-    }
-
-    /// A command is sent.
-    fn add(&mut self, kept: &Kept) {
-        self.open.add(kept.route.partition);
-        if kept.route.may_leave {
-            self.leaving.add(kept.route.partition);
-        }
-        self.trials += usize::from(kept.route.as_read);
-        self.bytes += kept.memory();
-    }
-
-    /// A command has its reply.
-    fn close(&mut self, kept: &Kept) {
-        self.open.remove(kept.route.partition);
-        if kept.route.may_leave {
-            self.leaving.remove(kept.route.partition);
-        }
-        self.trials -= usize::from(kept.route.as_read);
-    }
-}
-
-/// A number of commands for each partition that has any.
-#[derive(Debug, Default)]
-struct Counts(BTreeMap<PartitionId, usize>);
-
-impl Counts {
-    fn add(&mut self, partition: PartitionId) {
-        *self.0.entry(partition).or_default() += 1;
-    }
-
-    fn remove(&mut self, partition: PartitionId) {
-        let count = self.0.get_mut(&partition).expect("it was counted");
-        *count -= 1;
-        if *count == 0 {
-            self.0.remove(&partition);
-        }
+        self.open + self.handed_back > 0
     }
 }
 
@@ -176,7 +116,7 @@ impl Client {
         let State::Kept(kept, is_caught) = core::mem::replace(state, State::Waiting) else {
             unreachable!("the caller has seen it");
         };
-        self.keeping.close(&kept);
+        self.keeping.open -= 1;
         if let Some(retry) = Retry::of(reply) {
             *state = State::HandedBack(kept, retry);
             self.keeping.handed_back += 1;
@@ -187,8 +127,7 @@ impl Client {
         false
     }
 
-    /// The place of the handed-back command that can run again now. Later commands in other
-    /// partitions do not count: their replies may wait for room until this one is out.
+    /// The place of the handed-back command that can run again now.
     fn next_handed_back(&self) -> Option<usize> {
         let is_kept = |slot: &Slot| matches!(slot.state, State::Kept(..) | State::HandedBack(..));
         let at = self.slots.iter().position(is_kept)?;
@@ -197,7 +136,7 @@ impl Client {
         // A write of level `all` has a slot before its own, which waits for it.
         let is_next =
             is_next && (!kept.route.is_gone || self.slots[0].request == self.slots[at].request);
-        (is_next && !self.keeping.is_open_in(kept.route.partition)).then_some(at)
+        (is_next && self.keeping.open == 0).then_some(at)
     }
 }
 
@@ -206,7 +145,8 @@ impl Sessions {
     pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept) {
         self.room.take(kept.memory());
         let client = self.client_mut(ticket.client).expect("its command is open");
-        client.keeping.add(&kept);
+        client.keeping.open += 1;
+        client.keeping.bytes += kept.memory();
         let state = &mut client.slots[(ticket.sequence - client.first) as usize].state;
         *state = State::Kept(Box::new(kept), matches!(state, State::Caught));
     }
@@ -230,6 +170,7 @@ impl Sessions {
         let follows_one = (client.first + 1..=ticket.sequence).contains(&client.keeping.anew_until);
         Some(Undone {
             form,
+            is_next: client.is_next(ticket),
             is_behind: follows_one || client.slots.range(..at).any(is_handed_back),
         })
     }
@@ -241,7 +182,7 @@ impl Sessions {
         let State::Kept(mut kept, _) = core::mem::replace(state, State::Waiting) else {
             unreachable!("only a kept command can run again");
         };
-        client.keeping.close(&kept);
+        client.keeping.open -= 1;
         client.keeping.handed_back += 1;
         client.keeping.anew_until = client.keeping.anew_until.max(ticket.sequence + 1);
         kept.route.is_gone = true;

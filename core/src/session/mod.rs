@@ -9,6 +9,7 @@ mod handed_writes;
 mod joined;
 mod kept;
 mod messages;
+mod order;
 mod parking;
 mod pause;
 mod recent_errors;
@@ -38,6 +39,7 @@ pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
 pub(crate) use kept::{Form, Kept, Route, Undone, Words};
+pub(crate) use order::{Lane, Order, Unsent};
 pub(crate) use parking::Parked;
 pub use recent_errors::RecentError;
 pub(crate) use retries::LOST;
@@ -76,6 +78,8 @@ pub(crate) struct Sessions {
     resumed: BTreeSet<ClientId>,
     /// Clients whose parked command has all earlier replies out, until its owner knows.
     notices: BTreeSet<ClientId>,
+    /// Clients whose next unsent command has all earlier replies out.
+    turns: BTreeSet<ClientId>,
     /// Clients with commands that were handed back.
     resending: BTreeSet<ClientId>,
     /// Clients whose next answer is long, and waits for the next turn.
@@ -145,6 +149,9 @@ pub(crate) struct Client {
     pub(crate) has_lost_writer: bool,
     parking: Parking,
     pub(crate) keeping: Keeping,
+    pub(crate) order: Order,
+    /// The number after that of its last write.
+    writes_until: u64,
     /// The client is closed once all its commands are answered.
     pub(crate) closing: bool,
     /// It is closed without its unread answers.
@@ -240,6 +247,8 @@ impl Sessions {
             has_lost_writer: false,
             parking: Parking::default(),
             keeping: Keeping::default(),
+            order: Order::default(),
+            writes_until: 0,
             closing: false,
             killed: false,
             is_unreachable: false,
@@ -256,6 +265,7 @@ impl Sessions {
             self.tally.forget(client);
             self.resumed.remove(&client);
             self.notices.remove(&client);
+            self.turns.remove(&client);
             self.resending.remove(&client);
         }
     }
@@ -332,6 +342,9 @@ impl Sessions {
             state: State::Waiting,
         });
         state.reads += usize::from(kind == Kind::Read);
+        if kind == Kind::Write {
+            state.writes_until = sequence + 1;
+        }
         Ticket { client, generation: state.generation, sequence, part: 0 }
     }
 
@@ -471,7 +484,7 @@ impl Sessions {
         } else {
             client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);
         }
-        if client.closing || client.stashed > 0 || client.parking.is_behind {
+        if client.closing || client.stashed > 0 || client.awaits_replies() {
             self.after_answer(ticket.client, closes);
         }
     }
@@ -515,6 +528,7 @@ impl Sessions {
     /// Closes a client that has all its answers, or notes that its next one needs a turn.
     fn after_answer(&mut self, id: ClientId, closes: &mut Vec<ClientId>) {
         self.review_behind(id);
+        self.review_turn(id);
         let Some(client) = self.client(id) else { return };
         match client.slots.front() {
             None if client.closing => closes.push(id),
@@ -588,6 +602,18 @@ impl Client {
     /// The number of open commands.
     pub(crate) fn pending(&self) -> usize {
         self.slots.len()
+    }
+
+    /// Whether a command waits until the earlier replies are out.
+    #[inline(always)]
+    fn awaits_replies(&self) -> bool {
+        self.parking.is_behind || !self.order.unsent.is_empty()
+    }
+
+    /// Whether all replies before that to an open command are out.
+    fn is_next(&self, ticket: Ticket) -> bool {
+        // A write of level `all` has a slot before its own, which waits for it.
+        self.slots[0].request == self.slots[(ticket.sequence - self.first) as usize].request
     }
 
     /// The number of open commands without an answer, except those on eventual keys.

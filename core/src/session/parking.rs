@@ -1,5 +1,5 @@
 //! Parked commands: those that have their place among the replies, and hold back all later commands
-//! of their client. Only a script across partitions lets further such scripts join it.
+//! of their client.
 //!
 //! **Invariant: a client has at most one parked command, and only the reason that has parked it
 //! resumes it.** [`Parked`] is only a tag. The state of the command stays with its owner, because
@@ -41,6 +41,8 @@ pub(crate) enum Parked {
     Exec,
     /// A command or transaction runs across partitions.
     Across,
+    /// The first commands of a pipeline run as one EXEC of their partition.
+    Pipeline,
     /// A command across eventual partitions waits for one of its stages.
     Stage,
     /// KEYRANGE waits for a round of steps, or for its turn to begin one.
@@ -59,6 +61,7 @@ impl Parked {
             Self::Watch
                 | Self::Exec
                 | Self::Across
+                | Self::Pipeline
                 | Self::Stage
                 | Self::Users
                 | Self::Range
@@ -164,9 +167,7 @@ impl Sessions {
     pub(super) fn review_behind(&mut self, id: ClientId) {
         let Some(client) = self.client_mut(id).filter(|it| it.parking.is_behind) else { return };
         let (ticket, _) = client.parking.command.expect("only a parked command is behind");
-        // A write of level `all` has a slot before its own, which waits for it.
-        let own = &client.slots[(ticket.sequence - client.first) as usize];
-        if client.slots[0].request == own.request {
+        if client.is_next(ticket) {
             client.parking.is_behind = false;
             self.notices.insert(id);
         }

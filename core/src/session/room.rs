@@ -218,6 +218,7 @@ impl Client {
                 + self.sent.bytes
                 + self.parking.memory()
                 + self.keeping.bytes
+                + self.order.memory()
                 + transaction.as_ref().map_or(0, |it| it.memory())
                 + if *blocked { self.elsewhere.blocked } else { 0 },
             replies: stash + self.long_bytes + self.gathered + self.messages.own_bytes() + leaving,

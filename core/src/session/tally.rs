@@ -65,8 +65,8 @@ pub struct AcrossCounts {
     pub lock_waits: u64,
     /// Rounds that the coordinator has answered from the excerpt of a participant.
     pub excerpt_rounds: u64,
-    /// Scripts of clients here that have shared the transaction of an earlier one.
-    pub pipelined_scripts: u64,
+    /// Commands of clients here that have travelled together with others of their pipeline.
+    pub pipelined: u64,
 }
 
 /// Calls of one command that were answered in a row, after the same time. A pipeline is one run, so

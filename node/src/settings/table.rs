@@ -347,8 +347,8 @@ Own {
     /// Threads that read, decrypt and write for Redis clients; 0: the engines do that themselves
     io_threads: u8 = 0,
         env "DRIFTLESS_IO_THREADS", value "COUNT", in 0..=128;
-    /// Keep the order of a connection's commands across partitions; this slows down pipelines
-    ordered_pipelines: bool = false,
+    /// Keep the order of a connection's commands across partitions
+    ordered_pipelines: bool = true,
         env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";
     /// Consensus keyspaces whose key names this node keeps in order, so that a page of KEYRANGE
     /// costs only its own keys. This takes memory, and slows down the creation of keys

@@ -17,7 +17,7 @@ pub(crate) fn draw(chance: &mut Chance, options: &Options) -> ClientSettings {
     let mut settings = ClientSettings::default();
     settings.memory_bytes = pick(chance, &[0, share * u64::from(options.engines)]);
     settings.timeout_s = pick(chance, &[0, 0, 0, 0, 1, 3]);
-    settings.ordered_pipelines = chance.chance(1, 3);
+    settings.ordered_pipelines = chance.chance(3, 4);
     settings.slow_from_us = pick(chance, &[-1, 0, settings.slow_from_us]);
     settings.slow_entries = pick(chance, &[0, 1, settings.slow_entries]);
     settings.spike_from_ms = pick(chance, &[0, 1, 100]);

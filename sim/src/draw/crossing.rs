@@ -1,13 +1,17 @@
-//! Draws whether a seed has transactions across partitions.
+//! Draws the clients whose commands have to fit one order.
 
 use driftless_core::rng::Chance;
 
 use super::{clears_all, let_reshard, pick};
 use crate::options::Options;
 
-/// A third of the seeds gets them, but none in which a client flushes.
+/// Each seed gets them, unless a client flushes. Two in five get more, and several partitions.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    if clears_all(&options.workload) || !chance.chance(6, 15) {
+    if clears_all(&options.workload) {
+        return;
+    }
+    if !chance.chance(6, 15) {
+        options.workload.crossing = 2;
         return;
     }
     if options.elastic.has_operator() && chance.chance(1, 6) {
@@ -20,5 +24,5 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     workload.backups = workload.backups.max(chance.chance(1, 6).into());
     workload.crossing = chance.between(3, 5);
-    workload.atomic_multi_key = chance.chance(1, 3);
+    workload.splits_multi_key = chance.chance(1, 6);
 }

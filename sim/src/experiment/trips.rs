@@ -185,7 +185,6 @@ fn lone_table(fleet: &mut Fleet) -> Result<Vec<String>, String> {
 
 /// The lines of a table with the work of ordinary requests.
 fn work_table(title: &str, fleet: &mut Fleet) -> Result<Vec<String>, String> {
-    send(fleet, NodeId(1), &request("setting", REST, ["RING SET atomic-multi-key yes"]))?;
     let mut lines = vec![work_heads(title)];
     for (row, Request { name, .. }) in ordinary_requests(0).iter().enumerate() {
         let nth = |number| ordinary_requests(number)[row].clone();

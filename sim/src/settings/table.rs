@@ -254,7 +254,7 @@ const WORKLOAD: &[Row] = &[
     row!("waits", workload.waits),
     row!("transactions", workload.transactions),
     row!("crossing", workload.crossing),
-    row!("atomic_multi_key", workload.atomic_multi_key),
+    row!("splits_multi_key", workload.splits_multi_key),
     row!("timers", workload.timers),
     row!("cluster_wide", workload.cluster_wide),
     row!("admins", workload.admins),

@@ -118,6 +118,10 @@ impl Crossing {
         self.sessions[client] =
             Some(Session { number, has_failed: false, is_ready: false, watched: None });
         if clients.machines.nodes[node].takes_clients() && clients.open(client, node) {
+            let settings = clients.machines.client_settings(node, clients.options);
+            if settings.is_some_and(|it| !it.ordered_pipelines) {
+                clients.connections.serializable.waives_order(number);
+            }
             send_text(client, "MULTI", Awaited::Greeting, clients);
             clients.send_untagged(client, &[b"DISCARD"]);
         }
@@ -204,12 +208,15 @@ impl Crossing {
             clients.check_serial_order(self.judged);
             self.judged += 1;
         }
-        let is_wanted = clients.options.workload.atomic_multi_key;
-        let ring = ring_of(client, clients);
-        let is_atomic = ring.is_some_and(Ring::has_atomic_multi_key);
-        let lacks_setting = is_wanted && !is_atomic && ring.is_some_and(|it| it.epoch().0 > 0);
-        if lacks_setting && clients.machines.chances.workload.chance(1, 4) {
-            return send_text(client, "RING SET atomic-multi-key yes", Awaited::Queued, clients);
+        let is_atomic = !clients.options.workload.splits_multi_key;
+        let ring = ring_of(client, clients).filter(|it| it.epoch().0 > 0);
+        let lacks_setting = !is_atomic && ring.is_some_and(Ring::has_atomic_multi_key);
+        let chance = &mut clients.machines.chances.workload;
+        if lacks_setting && chance.chance(1, 4) {
+            return send_text(client, "RING SET atomic-multi-key no", Awaited::Queued, clients);
+        }
+        if chance.chance(1, 3) {
+            return self.send_plain_pipeline((client, family), clients);
         }
         let count = [1, 1, 1, 2, 3][clients.machines.chances.workload.index(5)];
         let only_scripts = count == 3 && self.value % 4 == 0;
@@ -237,6 +244,7 @@ impl Crossing {
                 9 | 10 => (Form::Multi, (0..KEYS).map(Step::Read).collect()),
                 11 => (Form::Plain, vec![Step::Blpop(from, to)]),
                 12 => (Form::Plain, vec![Step::Blmove(from, to)]),
+                13 if is_atomic => (Form::Plain, vec![Step::Keys]),
                 13..=15 => (Form::Plain, vec![Step::Read(keys[0])]),
                 _ => {
                     let step = self.draw_step(chance);
@@ -245,6 +253,20 @@ impl Crossing {
                 }
             };
             self.send((client, family), form, &steps, clients);
+        }
+    }
+
+    /// Sends reads, writes or both without waiting, as libraries do that share a connection.
+    fn send_plain_pipeline(&mut self, place: (usize, usize), clients: &mut Clients<'_>) {
+        let chance = &mut clients.machines.chances.workload;
+        let writes_in_4 = [0, 1, 2, 2, 4][chance.index(5)];
+        let keys = if chance.chance(1, 2) { STRINGS } else { 0..KEYS };
+        for _ in 0..chance.between(2, 6) {
+            let chance = &mut clients.machines.chances.workload;
+            let key = keys.start + chance.index(keys.len());
+            let step =
+                if chance.chance(writes_in_4, 4) { self.write(key) } else { Step::Read(key) };
+            self.send(place, Form::Plain, &[step], clients);
         }
     }
 

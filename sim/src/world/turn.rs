@@ -211,7 +211,7 @@ impl World {
             self.counts.coverage.reach_once(Situation::KeysEvicted);
         }
         Rare::DraftedOnExcerpt.count_once_if(engine.across_counts().excerpt_rounds > 0);
-        Rare::ScriptsPipelined.count_once_if(engine.across_counts().pipelined_scripts > 0);
+        Rare::CommandsPipelined.count_once_if(engine.across_counts().pipelined > 0);
         if turns.is_multiple_of(CHECK_EVERY) {
             engine.check();
             self.checkers.after_turn(at, place, engine, engine.partitions(), out);

@@ -6,7 +6,6 @@
 mod expressions;
 mod generator;
 mod lexer;
-pub(crate) mod outline;
 mod parser;
 mod scopes;
 mod statements;

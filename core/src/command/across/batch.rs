@@ -58,11 +58,19 @@ pub(crate) struct BatchLimits {
 impl Batch {
     /// With `is_whole`, it locks whole partitions before any of its scripts has needed that.
     pub(crate) fn new(
-        transactions: Vec<Execution>,
+        mut transactions: Vec<Execution>,
         ring: &Ring,
         limits: BatchLimits,
         is_whole: bool,
     ) -> Self {
+        // A query reads the frozen indexes, so it begins the next batch rather than follow a write.
+        let first_writer = transactions.iter().position(Execution::may_write);
+        let is_late = |(at, it): (usize, &Execution)| {
+            it.has_query && first_writer.is_some_and(|writer| writer < at)
+        };
+        if let Some(query) = transactions.iter().enumerate().position(is_late) {
+            transactions.truncate(query);
+        }
         let is_whole = is_whole && transactions.iter().any(|it| it.has_script);
         let partitioning = *ring.partitioning();
         let seed = transactions.first().map_or(0, |it| it.seed);
@@ -215,7 +223,7 @@ impl Batch {
         }
     }
 
-    /// Leaves the last transactions and pipelined scripts to later batches, unless they have begun.
+    /// Leaves the last transactions and pipelined commands to later batches, unless they have begun.
     pub(crate) fn cut_short(&mut self) {
         let begun = self.transactions.iter().rposition(Execution::has_begun);
         self.transactions.truncate(begun.unwrap_or(0) + 1);

@@ -59,10 +59,12 @@ pub(super) enum Action {
     Replace,
     /// Returns an [`excerpt`] of the frozen keys.
     Excerpt,
+    /// Runs the step of a [query](super::query) on the frozen index, from level 17 on.
+    Search,
 }
 
 impl Action {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Run,
         Self::Try,
         Self::Watch,
@@ -78,6 +80,7 @@ impl Action {
         Self::Derive,
         Self::Replace,
         Self::Excerpt,
+        Self::Search,
     ];
 
     /// Whether its words are a command.
@@ -124,8 +127,9 @@ impl<'a> Call<'a> {
     /// Its words as a command.
     pub(super) fn command(&self, buffer: &'a mut ArgsBuffer) -> Result<Queued<'a>, Malformed> {
         let args = buffer.decode(self.words)?;
-        let is_allowed =
-            |spec: &&Spec| may_join(spec) && !spec.runs_script() && may_cross(spec, &args);
+        let is_allowed = |spec: &&Spec| {
+            (may_join(spec) || spec.uses_texts()) && !spec.runs_script() && may_cross(spec, &args)
+        };
         let is_of_module = args.get(0) == Some(NAME_FOR_MODULES.as_bytes());
         let of_module = Some(&RESTORE_MODULE).filter(|it| is_of_module && it.accepts(args.len()));
         let spec = resolve(&args).ok().or(of_module).filter(is_allowed).ok_or(Malformed)?;
@@ -233,7 +237,8 @@ impl Command {
 
     /// The partitions that it may use, if it does not name its keys.
     pub(super) fn reach(&self, all: &Partitioning) -> impl Iterator<Item = PartitionId> + use<> {
-        let only = all.whole(self.keyspace).filter(|_| self.spec.id != FLUSHALL);
+        let only =
+            all.whole(self.keyspace).filter(|_| may_join(self.spec) && self.spec.id != FLUSHALL);
         all.each_partition().filter(move |id| only.is_none_or(|only| only == *id))
     }
 

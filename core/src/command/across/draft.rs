@@ -9,23 +9,24 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u32};
 use crate::command::across::all_keys::{self, AllKeys};
 use crate::command::across::call::{Action, Call, Runner, Unrun};
-use crate::command::across::{TOO_LARGE, copies, derived, excerpt};
+use crate::command::across::{TOO_LARGE, UNAVAILABLE, copies, derived, excerpt};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::flush::{FLUSHALL, is_flush};
 use crate::command::long::keys_of;
 use crate::command::quota::{Grant, OOM};
-use crate::command::run::{Applying, Run};
+use crate::command::run::{Applying, Outcome, Run};
 use crate::command::scripts::export_texts;
+use crate::command::search::{LATER, SEARCH_STEP};
 use crate::command::sort::formed_keys;
 use crate::command::transaction::Queued;
 use crate::command::watch::Watched;
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::resp::{ArgsBuffer, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::room::Drafted;
 use crate::rope::Bytes;
-use crate::store::{INDEXES, KeySet, Locks, Store, Version};
+use crate::store::{INDEXED_KEYSPACE, INDEXES, KeySet, Locks, Store, Version};
 use crate::time::WallTime;
 
 /// A draft drops the keys that it has only read once they have this many bytes.
@@ -60,6 +61,10 @@ pub(crate) struct Draft {
     keys: Store,
     fetched: KeySet,
     flushed: KeyspaceSet,
+    /// Whether `keys` has all scripts and libraries.
+    has_texts: bool,
+    /// Whether the frozen indexes have followed all changes.
+    has_current_indexes: bool,
     /// The latest fetched keys, each with whether it has existed, and their bytes.
     read: (Vec<(Keyspace, Vec<u8>, bool)>, usize),
     /// The time and the version of its writes.
@@ -98,6 +103,8 @@ impl Draft {
             keys: store.scratch(),
             fetched: KeySet::new(),
             flushed: KeyspaceSet::default(),
+            has_texts: false,
+            has_current_indexes: false,
             read: (Vec::new(), 0),
             now,
             version,
@@ -275,6 +282,10 @@ impl Draft {
             Action::Excerpt => {
                 excerpt::make(call.words, store.ok_or(Malformed)?, self.limits.own, results)?;
             }
+            Action::Search => {
+                let reply = &mut Reply::new(results, call.proto).within(room);
+                self.search(&buffer.decode(call.words)?, applying, reply)?;
+            }
             Action::Limit => {
                 self.limits.most = self.limits.most.min(Reader::new(call.words).u32()? as usize);
             }
@@ -318,7 +329,7 @@ impl Draft {
             return Ok(0);
         }
         // A flush needs the store, so it cannot wait for another thread.
-        let steps = if is_flush(spec) { usize::MAX } else { applying.steps };
+        let steps = if is_flush(spec) || spec.uses_texts() { usize::MAX } else { applying.steps };
         let DraftLimits { own, shared, .. } = self.limits;
         let free = own.max(shared.saturating_sub(self.others.stored)).saturating_sub(self.stored);
         let free = if own == usize::MAX { own } else { free };
@@ -341,6 +352,28 @@ impl Draft {
         Ok(if matches!(spec.run, Run::Write(_)) { budget.claimed() } else { 0 })
     }
 
+    /// Runs the step of a query.
+    fn search(
+        &self,
+        args: &Args<'_>,
+        applying: Applying<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Unrun> {
+        if !self.has_current_indexes {
+            reply.raw(LATER);
+            return Ok(());
+        }
+        let step = Queued { spec: &SEARCH_STEP, keyspace: INDEXED_KEYSPACE, args: *args };
+        let found = &Cell::default();
+        let steps = applying.steps.saturating_sub(applying.visited.get());
+        match step.read(&self.keys, (Applying { steps, ..applying }.reading(0, found), 0), reply) {
+            Outcome::Done => Ok(()),
+            Outcome::Long => Err(Unrun::Long),
+            // Expired fields are removed only between locks.
+            Outcome::Overdue => Err(Unrun::Failed(UNAVAILABLE)),
+        }
+    }
+
     /// Appends the result of a call that looks at one key, or at the texts of scripts.
     fn look(
         &self,
@@ -354,6 +387,7 @@ impl Draft {
         let (name, detail) = words.get(0).zip(words.get(1)).ok_or(Malformed)?;
         let key = Key { keyspace: call.keyspace, name };
         match call.action {
+            Action::Texts if self.has_texts => export_texts(name, detail, &self.keys, result),
             Action::Texts => export_texts(name, detail, store.ok_or(Malformed)?, result),
             Action::Watch => {
                 let watched = Watched::take(&mut Reader::new(detail))?;
@@ -372,6 +406,16 @@ impl Draft {
     ) -> Result<(), Unrun> {
         match call.action {
             Action::Limit | Action::Texts | Action::Excerpt => Ok(()),
+            Action::Search => {
+                let args = buffer.decode(call.words)?;
+                let name =
+                    args.get(3).filter(|_| SEARCH_STEP.accepts(args.len())).ok_or(Malformed)?;
+                self.has_current_indexes = store.are_indexes_current();
+                if self.has_current_indexes && self.keys.index(name).is_none() {
+                    store.share_index(name, &mut self.keys);
+                }
+                Ok(())
+            }
             action if action.has_command() => {
                 let Queued { spec, keyspace, args } = call.command(buffer)?;
                 if spec.keys.is_empty() && !store.locks().is_some_and(|it| it.keys.covers_all()) {
@@ -384,9 +428,23 @@ impl Draft {
                 if is_flush(spec) || spec.changes_indexes() {
                     self.fetch_catalog(store);
                 }
+                if spec.uses_texts() {
+                    self.fetch_texts(store);
+                }
                 keys_of(spec, &args, keyspace).try_for_each(|key| self.fetch(key, store))
             }
             _ => self.fetch(call.key(buffer)?, store),
+        }
+    }
+
+    fn fetch_texts(&mut self, store: &Store) {
+        if !core::mem::replace(&mut self.has_texts, true) {
+            self.fetch_catalog(store);
+            store.scan(Keyspace::SCRIPTS, 0, usize::MAX, &mut |name, _| {
+                if name != INDEXES.name {
+                    self.keys.share_key(Key { keyspace: Keyspace::SCRIPTS, name }, store);
+                }
+            });
         }
     }
 

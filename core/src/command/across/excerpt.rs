@@ -99,7 +99,7 @@ impl Excerpt {
                 || self.partitioning.home_of(key) != self.partition
         };
         Call::each(calls).all(|call| {
-            if call.needs_store() {
+            if call.needs_store() || call.action == Action::Search {
                 false
             } else if call.action.has_command() {
                 let command = call.command(&mut buffer);

@@ -21,6 +21,7 @@ use crate::command::scope::Scope;
 use crate::command::scripts::{
     Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, Yield,
 };
+use crate::command::search::FT_SEARCH;
 use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
@@ -76,6 +77,7 @@ pub(crate) struct Execution {
     was_late: bool,
     pub(super) has_script: bool,
     has_write: bool,
+    pub(super) has_query: bool,
     /// Whether it needs a result before it can make all its calls.
     pub(crate) is_dependent: bool,
     /// The errors of the scripts that have passed a limit, by place. They do not run again.
@@ -145,9 +147,10 @@ impl Execution {
             let command = Command::new(command, proto);
             keys.extend(keys_of(spec, args, *keyspace));
             let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
-            new.is_dependent |= spec.runs_script() || keys.len() > before + 1 && !is_split;
+            new.is_dependent |= spec.has_envelope() || keys.len() > before + 1 && !is_split;
             new.has_script |= spec.runs_script();
             new.has_write |= command.writes();
+            new.has_query |= spec.id == FT_SEARCH;
             if !spec.runs_script() && !names_its_keys(spec, args) {
                 new.reached.extend(command.reach(partitioning));
             }
@@ -199,11 +202,15 @@ impl Execution {
         }
     }
 
-    /// Drops the scripts of a pipeline that have not begun. Their engine submits them again.
+    /// Drops the commands of a pipeline that have not begun. Their engine submits them again.
     pub(super) fn cut_short(&mut self) {
         if self.form == Form::Pipeline {
             self.commands.truncate(self.attempt.replies.len().max(1));
         }
+    }
+
+    pub(super) fn may_write(&self) -> bool {
+        self.has_write || self.has_script
     }
 
     pub(super) fn runs(&self) -> bool {
@@ -260,6 +267,14 @@ impl Execution {
                 }
                 _ => spread(command, &mut probe, rounds),
             };
+            // Its engine tries again while an index is being built.
+            if let Some(Pending::Ready(reply)) = &self.attempt.replies[place]
+                && self.commands[place].spec.id == FT_SEARCH
+                && reply.starts_with(b"-TRYAGAIN")
+            {
+                *self = Self { refusal: Some(reply.clone()), ..Self::default() };
+                return Err(Setback);
+            }
             if self.attempt.replies[place].is_none() {
                 let own = locks_of(&self.commands[place], &partitioning);
                 busy = busy.zip(own).map(|(mut busy, own)| {

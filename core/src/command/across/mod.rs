@@ -2,25 +2,28 @@
 //! module has all of it that needs neither messages nor a log.
 //!
 //! * At the coordinator: a `batch` schedules the `execution` of each transaction, which `spread`s
-//!   its commands into `call`s, and collects these in `rounds`.
+//!   its commands and each `query` into `call`s, and collects these in `rounds`.
 //! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
 //!   `all_keys`, some for a `derived` value or an `excerpt`.
 //! * At all replicas: the `operations` of the logs, which apply a `piece`.
-//! * At the client's engine: a `read` makes the same calls without locks. Scripts in a row form a
-//!   `pipeline`.
+//! * At the client's engine: a `read` needs no locks, thanks to its `horizons`. A `dependent` one
+//!   makes the same calls. Commands in a row form a `pipeline`.
 
 mod all_keys;
 mod batch;
 mod call;
 mod copies;
+mod dependent;
 mod derived;
 mod draft;
 mod excerpt;
 mod execution;
+mod horizons;
 mod operations;
 mod pending;
 mod piece;
 mod pipeline;
+mod query;
 mod read;
 mod rounds;
 mod spread;
@@ -28,17 +31,18 @@ mod spread;
 pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
 pub(crate) use call::{accessed_by_calls, each_command};
+pub(super) use dependent::CALLS_RO;
 pub(crate) use draft::{Draft, DraftLimits, Ran};
 pub(crate) use excerpt::Excerpt;
 pub(crate) use execution::{Execution, Host};
+pub(crate) use horizons::{Horizons, dated_replies};
 pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};
 pub(crate) use piece::{LongPiece, Piece};
-pub(crate) use pipeline::join_scripts;
-pub(super) use read::CALLS_RO;
 pub(crate) use read::{Pass, ReadAcross};
 pub(crate) use rounds::Site;
 
 use crate::command::operation::names_its_keys;
+use crate::command::search::FT_SEARCH;
 use crate::command::spec::Spec;
 use crate::resp::Args;
 
@@ -52,5 +56,6 @@ pub(crate) const UNAVAILABLE: &str =
 /// Whether a command may use keys of several partitions.
 pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>) -> bool {
     let is_known = !spec.keys.is_empty() || all_keys::includes(spec) || spec.changes_indexes();
+    let is_known = is_known || spec.uses_texts() || spec.id == FT_SEARCH;
     spec.runs_script() || names_its_keys(spec, args) || is_known
 }

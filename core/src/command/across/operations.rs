@@ -117,6 +117,10 @@ pub(crate) fn meets_locks(spec: &Spec, args: &Args<'_>, keys: LockSet<'_>) -> bo
                 || commands.iter().any(|it| meets_locks(it.spec, &it.args, keys))
         });
     }
+    if spec.manages_scripts() {
+        // Old logs have such writes under locks, so only reads may wait.
+        return spec.uses_texts() && spec.only_answers() && keys.covers_all();
+    }
     let mut names = spec.keys_in(args).map(|(at, _)| args.at(at));
     let stops_in_time = || !keys.covers_all() && Guard::of(spec, args).is_some_and(Guard::is_eager);
     may_join(spec)

@@ -1,37 +1,29 @@
-//! Pipelines: scripts that a client has sent in a row, and that travel as one transaction. So they
+//! Pipelines: commands that a client has sent in a row, and that travel as one transaction. So they
 //! share a batch, and still keep their order.
 //!
-//! **Invariant: a pipeline changes no outcome.** The coordinator may run only its first scripts,
-//! and then replies to those. If it cannot run them together, it asks for them one by one.
+//! **Invariant: a pipeline changes no outcome.** The coordinator may run only its first commands,
+//! and then replies to those. If it cannot run them together, it runs none.
 
 use alloc::vec::Vec;
 
-use crate::bytes::{patch_u32, put_bytes};
-use crate::command::across::rounds::encode;
-use crate::resp::{Args, ArgsBuffer};
+use crate::command::transaction::Collected;
+use crate::resp::Args;
 
 /// The refusal of a pipeline, whatever its cause. No client gets it.
-pub(super) const ONE_BY_ONE: &str = "TRYAGAIN The scripts have to run one by one";
+pub(super) const ONE_BY_ONE: &str = "TRYAGAIN The commands have to run one by one";
 
-/// The first argument of its EXEC: no watched keys, and a mark.
-const HEAD: &[u8] = &[0, 0, 0, 0, 1];
+/// Follows the number of its watched keys.
+const MARK: &[u8] = &[1];
 
-/// Joins the encoded arguments of several EXECs, each with one script.
-pub(crate) fn join_scripts<'a>(all: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let mut joined = encode(&[b"exec", HEAD]);
-    let mut count = 2;
-    let mut buffer = ArgsBuffer::default();
-    for words in all {
-        for word in buffer.decode(words).expect("it was encoded here").iter().skip(2) {
-            put_bytes(&mut joined, word);
-            count += 1;
-        }
+impl Collected {
+    /// The complete arguments of a pipeline.
+    pub(crate) fn finish_pipeline(self) -> Vec<u8> {
+        assert_eq!(self.watched(), 0, "only EXEC watches keys");
+        self.finish_with(MARK)
     }
-    patch_u32(&mut joined, 0, count);
-    joined
 }
 
-/// Whether the arguments of EXEC are from [`join_scripts`].
+/// Whether the arguments of EXEC are from [`Collected::finish_pipeline`].
 pub(super) fn is_pipeline(args: &Args<'_>) -> bool {
-    args.get(1) == Some(HEAD)
+    args.get(1).and_then(|head| head.get(size_of::<u32>()..)) == Some(MARK)
 }

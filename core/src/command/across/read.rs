@@ -1,56 +1,44 @@
 //! A read across partitions, without coordinator, locks or log.
 //!
-//! The client's engine makes the calls of the transaction in *passes*. In each pass, every
-//! partition answers one linearizable read with the results and a *stamp* of the keys.
+//! The client's engine asks the partitions itself, in a *pass* of linearizable reads. Their
+//! [dates](crate::command::dates) and its [horizons](super::horizons) show whether all replies held
+//! at once. Most often they do, so one pass is enough.
 //!
-//! **Invariant: the reply leaves only after two or more passes with equal stamps.** Then no key has
-//! changed between the end of the first pass and the start of the last, and none was locked at
-//! either. So all results held at once.
+//! If only one reply is newer than its horizon, the others are read again against the same
+//! horizons. If they pass again, they also held when that one was read.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::ToString;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::cell::Cell;
+use core::ops::Range;
 
-use xxhash_rust::xxh3::xxh3_128;
-
-use crate::bytes::{Reader, put_u64};
-use crate::command::across::draft::{Draft, DraftLimits, Ran};
-use crate::command::across::execution::Execution;
-use crate::command::across::rounds::{Rounds, Terms, encode};
-use crate::command::run::{Done, Run, Stop, View};
+use crate::bytes::{put_bytes, put_u32};
+use crate::command::across::dependent::Dependent;
+use crate::command::across::horizons::{Horizon, Horizons, dated_replies};
+use crate::command::across::pipeline::is_pipeline;
+use crate::command::long::keys_of;
+use crate::command::merge::merge;
+use crate::command::operation::names_its_keys;
+use crate::command::scope::{Merge, Scope};
 use crate::command::spec::Spec;
-use crate::command::table::CommandId;
-use crate::command::transaction::{MALFORMED, Transaction};
-use crate::ids::{Key, Keyspace, PartitionId};
-use crate::resp::{Args, Proto, Reply, Value, decode};
-use crate::ring::{Level, Ring};
-use crate::room::Drafted;
-use crate::store::{Type, Version};
+use crate::command::tables::DBSIZE;
+use crate::command::transaction::{Queued, Transaction, may_join};
+use crate::ids::{Keyspace, PartitionId};
+use crate::placement::Partitioning;
+use crate::resp::{Args, Proto, Reply};
+use crate::ring::Ring;
 use crate::time::Span;
 
-/// The stamp of the keys that exist, and that of the missing ones.
-type Stamp = [u8; 32];
-
-/// The read of one pass: `calls_ro numkeys key [key ...] most calls`. Its row is not in the table,
-/// so only an engine can send it.
-pub(in crate::command) static CALLS_RO: Spec = Spec {
-    name: "calls_ro",
-    arity: -5,
-    run: Run::Read(calls_ro),
-    level: Level::RELEASE_0_4,
-    is_random: true,
-    ..*CommandId::named("sintercard").spec()
-};
+/// With more reads than this in a pass, each partition gets all its calls in one read.
+const MOST_PARTS: usize = 1 << 14;
 
 /// What a read needs next.
 #[derive(Debug)]
 pub(crate) enum Pass {
-    /// The replies to the reads of [`ReadAcross::pass`].
+    /// The replies to [`ReadAcross::pass`].
     Next,
     /// Nothing: this is its reply.
     Reply(Vec<u8>),
-    /// Another attempt, because a key has changed.
+    /// Another attempt, because keys have changed.
     Conflict,
     /// The coordinator, because a partition has replied with an error, or the values are too large.
     Unfit,
@@ -59,143 +47,245 @@ pub(crate) enum Pass {
 /// One attempt at a read.
 #[derive(Debug)]
 pub(crate) struct ReadAcross {
+    placed_under: PartitionId,
+    parts: Parts,
+    plan: Plan,
+    /// Whether a command may fail by itself.
+    is_pipeline: bool,
+    /// The only part that was newer than its horizon, and its reply.
+    kept: Option<(usize, Vec<u8>)>,
+}
+
+#[derive(Debug)]
+enum Plan {
+    /// Each command needs only its own parts.
+    Plain(Proto, Vec<Merged>),
+    Dependent(Box<Dependent>),
+}
+
+/// A command whose reply is merged from those of some parts.
+#[derive(Debug)]
+struct Merged {
+    parts: Range<usize>,
+    proto: Proto,
+    /// How, and the part of each key. `None` if one partition has all its keys.
+    rule: Option<(Merge, Vec<usize>)>,
+}
+
+/// The reads of a pass.
+#[derive(Debug, Default)]
+pub(super) struct Parts {
+    all: Vec<Part>,
+    words: Vec<u8>,
+}
+
+/// One read of one partition.
+#[derive(Debug)]
+pub(crate) struct Part {
+    pub(crate) partition: PartitionId,
+    pub(crate) spec: &'static Spec,
     pub(crate) keyspace: Keyspace,
-    execution: Execution,
-    rounds: Rounds,
-    /// The names of each partition's keys, and their stamp in the first pass.
-    sites: BTreeMap<PartitionId, (Vec<Vec<u8>>, Option<Stamp>)>,
+    pub(crate) proto: Proto,
+    words: Range<usize>,
+    horizon: Horizon,
+}
+
+impl Parts {
+    pub(super) fn add<'w>(
+        &mut self,
+        (partition, horizon): (PartitionId, Horizon),
+        (spec, keyspace, proto): (&'static Spec, Keyspace, Proto),
+        words: impl Iterator<Item = &'w [u8]> + Clone,
+    ) {
+        let start = self.words.len();
+        put_u32(&mut self.words, words.clone().count() as u32);
+        words.for_each(|word| put_bytes(&mut self.words, word));
+        let words = start..self.words.len();
+        self.all.push(Part { partition, spec, keyspace, proto, words, horizon });
+    }
+
+    /// Adds the parts of a command, unless one of them needs the result of another.
+    fn split(
+        &mut self,
+        (command, proto): (&Queued<'_>, Proto),
+        (partitioning, horizons): (&Partitioning, &Horizons),
+        chance: u64,
+    ) -> Option<Merged> {
+        let Queued { spec, keyspace, ref args } = *command;
+        let row = (spec, keyspace, proto);
+        let place = |id| (id, horizons.of(id));
+        let whole = || (0..args.len()).map(|at| args.at(at));
+        let only = partitioning.whole(keyspace);
+        let every = partitioning.each_partition().filter(|id| only.is_none_or(|only| only == *id));
+        let mut homes = keys_of(spec, args, keyspace).map(|key| partitioning.home_of(key));
+        let start = self.all.len();
+        let rule = match spec.scope {
+            Scope::EveryRead(how) if may_join(spec) => {
+                every.for_each(|id| self.add(place(id), row, whole()));
+                Some((how, Vec::new()))
+            }
+            Scope::RandomKey => {
+                let count = (DBSIZE.spec(), keyspace, proto);
+                for id in every {
+                    self.add(place(id), count, [&b"DBSIZE"[..]].into_iter());
+                    self.add(place(id), row, whole());
+                }
+                Some((Merge::Drawn(chance), Vec::new()))
+            }
+            Scope::SplitRead(how) => {
+                let mut keys: Vec<_> = homes.zip(1..).collect();
+                let mut order = alloc::vec![0; keys.len()];
+                keys.sort_unstable();
+                for (part, same) in keys.chunk_by(|one, next| one.0 == next.0).enumerate() {
+                    let places = [0].into_iter().chain(same.iter().map(|key| key.1));
+                    self.add(place(same[0].0), row, places.map(|at| args.at(at)));
+                    same.iter().for_each(|key| order[key.1 - 1] = part);
+                }
+                Some((how, order))
+            }
+            Scope::Read if names_its_keys(spec, args) => {
+                let home = homes.next().filter(|first| homes.all(|home| home == *first))?;
+                self.add(place(home), row, whole());
+                None
+            }
+            _ => return None,
+        };
+        let parts = start..self.all.len();
+        (parts.end <= MOST_PARTS).then_some(Merged { parts, proto, rule })
+    }
 }
 
 impl ReadAcross {
-    /// The row of the reads of a pass.
-    pub(crate) const ROW: &Spec = &CALLS_RO;
-
-    /// The transaction in the arguments of EXEC, if it only reads keys of one keyspace that it
-    /// names. Its calls and results may have `most` bytes.
-    pub(crate) fn new((args, proto): (&Args<'_>, Proto), ring: &Ring, most: usize) -> Option<Self> {
-        let partitioning = *ring.partitioning();
-        let transaction = Transaction::parse(args).ok()?;
-        let keys = transaction.only_reads().then(|| transaction.keys()).flatten()?;
-        let keyspaces = transaction.commands.iter().map(|command| command.keyspace);
-        let mut keyspaces: BTreeSet<_> =
-            keys.iter().map(|it| it.keyspace).chain(keyspaces).collect();
-        let keyspace =
-            keyspaces.pop_first().filter(|_| keyspaces.is_empty() && !keys.is_empty())?;
-        let terms = Terms { partitioning, is_whole: false, most, tells_most: false, seed: 0 };
-        let mut rounds = Rounds::new(terms);
-        let mut sites = BTreeMap::new();
-        for key in keys {
-            let (names, _) = sites.entry(partitioning.home_of(key)).or_insert((Vec::new(), None));
-            names.push(key.name.to_vec());
-        }
-        for id in sites.keys() {
-            rounds.join(*id, Vec::new());
-        }
-        let execution = Execution::new(args, proto, ring, 0);
-        let mut read = Self { keyspace, execution, rounds, sites };
-        (read.execution.runs() && matches!(read.advance(false), Pass::Next)).then_some(read)
+    /// The transaction in the arguments of EXEC, if it only reads, and passes can do that. Its
+    /// calls and results may have `most` bytes.
+    pub(crate) fn new(
+        (args, proto): (&Args<'_>, Proto),
+        (ring, horizons): (&Ring, &Horizons),
+        (most, chance): (usize, u64),
+    ) -> Option<Self> {
+        let partitioning = ring.partitioning();
+        let transaction = Transaction::parse(args).ok().filter(Transaction::only_reads)?;
+        let mut parts = Parts::default();
+        let split = |(place, command): (usize, &Queued<'_>)| {
+            let proto = transaction.protos.at(place, proto);
+            let is_open = !ring.eventual_keyspaces().has(command.keyspace);
+            let chance = chance.rotate_left(place as u32);
+            parts.split((command, proto), (partitioning, horizons), chance).filter(|_| is_open)
+        };
+        let commands = transaction.commands.iter().enumerate();
+        let merged = transaction.watched.is_empty().then(|| commands.map(split).collect());
+        let plan = if let Some(merged) = merged.flatten() {
+            Plan::Plain(proto, merged)
+        } else {
+            let dependent = Dependent::new((args, proto), &transaction, (ring, horizons), most)?;
+            parts = dependent.parts();
+            Plan::Dependent(Box::new(dependent))
+        };
+        let placed_under = partitioning.first();
+        let is_pipeline = is_pipeline(args) && matches!(plan, Plan::Plain(..));
+        let read = Self { placed_under, parts, plan, is_pipeline, kept: None };
+        (read.len() > 0).then_some(read)
     }
 
     /// The first of the partitions by which it has placed its keys.
     pub(crate) fn placed_under(&self) -> PartitionId {
-        self.rounds.terms.partitioning.first()
+        self.placed_under
+    }
+
+    /// Whether its partitions run the commands as they are, without drafts.
+    pub(crate) fn is_plain(&self) -> bool {
+        matches!(self.plan, Plan::Plain(..))
+    }
+
+    /// Whether it replies with the errors of single partitions.
+    pub(crate) fn takes_errors(&self) -> bool {
+        self.is_pipeline
     }
 
     /// The bytes of its calls and results.
     pub(crate) fn memory(&self) -> usize {
-        self.rounds.bytes
+        let of_plan = if let Plan::Dependent(it) = &self.plan { it.memory() } else { 0 };
+        let of_parts = self.parts.words.len() + self.parts.all.len() * size_of::<Part>();
+        of_plan + of_parts + self.kept.as_ref().map_or(0, |kept| kept.1.len())
     }
 
-    /// The read for each partition, as [`Args::put`] writes it.
-    pub(crate) fn pass(&self) -> impl ExactSizeIterator<Item = (PartitionId, Vec<u8>)> {
-        self.sites.iter().map(|(id, (names, _))| {
-            let count = names.len().to_string();
-            let mut words = Vec::from([CALLS_RO.name.as_bytes(), count.as_bytes()]);
-            words.extend(names.iter().map(Vec::as_slice));
-            let most = (self.rounds.terms.most as u64).to_le_bytes();
-            let calls = self.rounds.sites[id].calls.to_vec();
-            words.extend([&most[..], &calls]);
-            (*id, encode(&words))
-        })
+    /// The number of reads in the next pass.
+    pub(crate) fn len(&self) -> usize {
+        self.parts.all.len() - usize::from(self.kept.is_some())
+    }
+
+    /// Those reads, each with its words as [`Args::put`] writes them.
+    pub(crate) fn pass(&self) -> impl Iterator<Item = (&Part, &[u8])> {
+        self.asked().map(|(_, part)| (part, &self.parts.words[part.words.clone()]))
+    }
+
+    fn asked(&self) -> impl Iterator<Item = (usize, &Part)> {
+        let kept = self.kept.as_ref().map(|kept| kept.0);
+        self.parts.all.iter().enumerate().filter(move |(at, _)| Some(*at) != kept)
     }
 
     /// Takes the replies to a pass, back to back. The read began this long `ago`.
-    pub(crate) fn take(&mut self, mut replies: &[u8], ago: Span) -> Pass {
-        let mut is_validated = true;
-        for (id, (_, first)) in &mut self.sites {
-            let Ok(Some((Value::Bulk(bytes), length))) = decode(replies) else {
-                return Pass::Unfit;
-            };
-            let Some((stamp, results)) = bytes.split_first_chunk() else { return Pass::Unfit };
-            is_validated &= first.is_some();
-            if first.get_or_insert(*stamp) != stamp {
-                return Pass::Conflict;
-            }
-            let results = &results.to_vec().into();
-            if self.rounds.take((*id, Some(self.rounds.sites[id].round)), results).is_err() {
-                return Pass::Unfit;
-            }
-            replies = &replies[length..];
-        }
-        self.rounds.lock_gap = Some(ago);
-        self.advance(is_validated)
-    }
-
-    fn advance(&mut self, is_validated: bool) -> Pass {
-        let Self { execution, rounds, .. } = self;
-        if rounds.is_too_large()
-            || execution.advance(rounds, None).is_err()
-            || rounds.is_too_large()
-        {
+    pub(crate) fn take(&mut self, replies: &[u8], horizons: &mut Horizons, ago: Span) -> Pass {
+        let dated = dated_replies(replies);
+        if dated.len() != self.len() {
             return Pass::Unfit;
         }
-        if rounds.is_waiting() || !is_validated {
-            return Pass::Next;
+        let mut newer = Vec::new();
+        for ((at, part), (reply, date)) in self.asked().zip(&dated) {
+            match date {
+                Some(date) => {
+                    horizons.note(part.partition, *date);
+                    newer.extend((!part.horizon.covers(*date)).then_some(at));
+                }
+                None if self.is_pipeline && reply.starts_with(b"-") => {}
+                None => return Pass::Unfit,
+            }
         }
-        execution.conclude(rounds, &mut Vec::new()).map_or(Pass::Unfit, Pass::Reply)
+        let mut replies: Vec<&[u8]> = dated.iter().map(|(reply, _)| *reply).collect();
+        let kept = self.kept.take();
+        let (proto, commands) = match &mut self.plan {
+            Plan::Plain(proto, commands) => (*proto, commands),
+            Plan::Dependent(_) if !newer.is_empty() => return Pass::Conflict,
+            Plan::Dependent(dependent) => {
+                let pass = dependent.take(&replies, ago);
+                self.parts = dependent.parts();
+                return pass;
+            }
+        };
+        match (&newer[..], &kept) {
+            ([], Some((at, reply))) => replies.insert(*at, reply),
+            ([], None) => {}
+            _ if is_true_by_itself(commands, &replies) && kept.is_none() => {}
+            (&[at], None) => {
+                self.kept = Some((at, replies[at].to_vec()));
+                return Pass::Next;
+            }
+            _ => return Pass::Conflict,
+        }
+        reply_of(commands, &replies, proto).map_or(Pass::Unfit, Pass::Reply)
     }
 }
 
-/// Replies with the stamp of the keys and the results of the calls, in one string.
-fn calls_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let View { store, reading, .. } = *view;
-    let keys = || (2..args.len() - 2).map(|at| view.key(args.at(at)));
-    reading.settle(keys(), store)?;
-    view.afford(args.len())?;
-    let calls = args.at(args.len() - 1);
-    let mut results = Vec::new();
-    if !calls.is_empty() {
-        let most = Reader::new(args.at(args.len() - 2)).u64().map_err(|_| MALFORMED)?;
-        let limits = DraftLimits { most: most as usize, own: usize::MAX, shared: 0 };
-        let start = (reading.clock, Version(reading.chance));
-        let mut draft = Draft::at(start, store, limits);
-        draft.begin(calls.to_vec());
-        results = match draft.run(store, &mut Drafted::default(), (reading.steps, &Cell::new(0))) {
-            Ran::Done(results) => results,
-            Ran::Long => return Err(Stop::Long),
-            Ran::Failed(error) => return Err(error.into()),
-        };
-    }
-    let stamp = stamp_of(keys(), view);
-    reply.bulk_pieces(stamp.len() + results.len(), [&stamp[..], &results].into_iter());
-    Ok(())
+/// Whether the reply rests on a single part: the only one, or the key that RANDOMKEY has drawn.
+fn is_true_by_itself(commands: &[Merged], replies: &[&[u8]]) -> bool {
+    let [command] = commands else { return false };
+    let is_key = |reply: &&[u8]| reply.starts_with(b"$") && !reply.starts_with(b"$-");
+    replies.len() == 1
+        || matches!(command.rule, Some((Merge::Drawn(_), _))) && replies.iter().any(is_key)
 }
 
-/// Differs whenever one of the keys is written, even if it is gone again, or has ended in part.
-fn stamp_of<'a>(keys: impl Iterator<Item = Key<'a>>, view: &View<'_>) -> Stamp {
-    let mut present = Vec::new();
-    let mut missing = Vec::new();
-    let now = view.reading.clock;
-    for key in keys {
-        let Some(value) = view.store.get(key) else {
-            present.push(0);
-            put_u64(&mut missing, view.store.version_of_missing(key).0);
-            continue;
-        };
-        present.push(1 + u8::from(value.ends_at().is_some_and(|at| at <= now)));
-        put_u64(&mut present, value.version.0);
-        put_u64(&mut present, value.items(Type::Hash).map_or(0, |it| it.len_ended(now)) as u64);
+/// The reply to the EXEC of some commands.
+fn reply_of(commands: &[Merged], replies: &[&[u8]], proto: Proto) -> Option<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(replies.iter().map(|it| it.len()).sum::<usize>() + 16);
+    let reply = &mut Reply::new(&mut bytes, proto);
+    reply.array(commands.len());
+    for Merged { parts, proto, rule } in commands {
+        let own = &replies[parts.clone()];
+        reply.set_proto(*proto);
+        match rule {
+            Some((how, order)) => merge(*how, own, order.iter().copied(), reply).ok()?,
+            None => reply.raw(own[0]),
+        }
     }
-    let halves = [present, missing].map(|bytes| xxh3_128(&bytes).to_le_bytes());
-    halves.as_flattened().try_into().expect("each half has 16 bytes")
+    Some(bytes)
 }

@@ -1,6 +1,7 @@
 //! Turns one command into calls. No command has a second implementation here: participants run its
 //! usual function.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
@@ -9,11 +10,12 @@ use crate::bytes::Reader;
 use crate::command::across::call::{Action, Call, Command};
 use crate::command::across::pending::Pending;
 use crate::command::across::rounds::{Calls, Rounds, encode};
-use crate::command::across::{copies, derived};
+use crate::command::across::{copies, derived, query};
 use crate::command::cursor::Cursor;
 use crate::command::long::keys_of;
 use crate::command::operation::check;
 use crate::command::scope::{Merge, Scope};
+use crate::command::search::{FT_SEARCH, Inquiry};
 use crate::command::sort::patterns;
 use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
@@ -37,6 +39,8 @@ pub(super) struct Probe {
     is_deriving: bool,
     /// The names that the patterns of SORT form.
     formed: Option<Bytes>,
+    /// The progress of FT.SEARCH.
+    pub(super) inquiry: Option<Box<Inquiry>>,
 }
 
 impl Probe {
@@ -74,6 +78,9 @@ struct Spread<'a> {
 /// Adds the calls of a command. `None`: it needs the results of its `probe` to go on.
 pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
     let spec = command.spec;
+    if spec.id == FT_SEARCH {
+        return query::spread(command, probe, rounds);
+    }
     let mut buffer = ArgsBuffer::default();
     let args = command.args(&mut buffer);
     if command.writes()

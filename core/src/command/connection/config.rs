@@ -76,7 +76,7 @@ static PARAMETERS: &[Parameter] = &[
     row("min-replicas-max-lag", "0", Kind::Without),
     row("min-replicas-to-write", "0", Kind::Without),
     row(EVENTS, "", Kind::Shared),
-    row("ordered-pipelines", "no", YES_OR_NO),
+    row("ordered-pipelines", "yes", YES_OR_NO),
     row("port", "", Kind::Fixed),
     row("protected-mode", "no", Kind::Without),
     row("proto-max-bulk-len", "536870912", Kind::Fixed),

@@ -10,7 +10,7 @@ use crate::command::search::FT_SEARCH;
 use crate::command::spec::Spec;
 use crate::command::spec::category::TRANSACTION;
 use crate::command::spec::flag::{ALLOW_BUSY, FAST, LOADING, NOSCRIPT, STALE, WRITE};
-use crate::command::transaction::{Collected, may_join};
+use crate::command::transaction::Collected;
 use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 
@@ -18,7 +18,7 @@ use crate::resp::{Args, ArgsBuffer, Reply};
 const MOST_COMMANDS: usize = 65_535;
 const TOO_MANY: &str = "ERR a transaction has at most 65535 commands";
 
-/// A query runs behind the write, so it would also see the commands that follow it.
+/// An index follows a transaction only after its commit.
 const QUERY_BESIDE_WRITE: &str = "ERR FT.SEARCH is not allowed in a transaction that writes";
 
 /// Bytes of a transaction, at most.
@@ -44,7 +44,7 @@ pub struct Transaction {
     /// Whether one of its commands runs a script, or needs a partition without naming a key.
     pub has_script: bool,
     /// Whether one of its commands is FT.SEARCH.
-    has_query: bool,
+    pub(crate) has_query: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
     /// Whether its keys lie in several consensus partitions.
@@ -109,8 +109,13 @@ impl Transaction {
             + self.logins.capacity() * size_of::<QueuedLogin>()
     }
 
-    /// Adds a command. `Err` is the error to reply with.
-    pub fn add(&mut self, spec: &'static Spec, args: &Args<'_>) -> Result<(), &'static str> {
+    /// Adds a command, to the collected ones if it `has_home`. `Err` is the error to reply with.
+    pub(crate) fn add(
+        &mut self,
+        spec: &'static Spec,
+        args: &Args<'_>,
+        has_home: bool,
+    ) -> Result<(), &'static str> {
         if self.failed {
             return Ok(());
         }
@@ -129,7 +134,7 @@ impl Transaction {
         self.replicates |= spec.replicates();
         self.needs_entry |= matches!(spec.run, Run::Write(_));
         self.has_script |= spec.runs_script();
-        if may_join(spec) {
+        if has_home {
             self.collected.reserve(args.encoded_len());
             self.collected.add_as(Some(spec), self.keyspace, args);
             return Ok(());

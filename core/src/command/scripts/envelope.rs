@@ -90,7 +90,7 @@ impl<'a> Envelope<'a> {
         bytes
     }
 
-    fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
+    pub(in crate::command) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
         let flags = reader.u8()?;
         let envelope = Self {

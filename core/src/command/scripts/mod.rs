@@ -10,7 +10,6 @@
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
 //! * `twin`: a second run of such an operation, for a reply that had no room.
 //! * `across`: a run at the coordinator, on the keys of several partitions.
-//! * `confined`: the scripts that never need that.
 //!
 //! **Invariant: a run depends on the store, the arguments, the stamp and the version alone.** Even
 //! its count of steps does, so a script that passes a limit does so on all replicas.
@@ -19,7 +18,6 @@ mod across;
 mod call_log;
 mod calls;
 mod clock;
-mod confined;
 mod constant;
 mod envelope;
 pub(super) mod functions;
@@ -39,7 +37,6 @@ mod write;
 
 pub(super) use across::{ScriptAcross, Yield, export_texts};
 pub(crate) use clock::Micros;
-pub(crate) use confined::is_confined;
 pub(crate) use envelope::{Envelope, Retry};
 pub(crate) use interpreter::Interpreter;
 pub(crate) use publish::{Publication, ReturnedMessages};
@@ -59,7 +56,9 @@ use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::access::{ACCESS, RO, RW, UPDATE};
 use crate::command::spec::category::SCRIPTING;
-use crate::command::spec::flag::{NO_MANDATORY_KEYS, NOSCRIPT, READONLY, SKIP_MONITOR, STALE};
+use crate::command::spec::flag::{
+    ALLOW_BUSY, NO_MANDATORY_KEYS, NOSCRIPT, READONLY, SKIP_MONITOR, STALE,
+};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::transaction::Transaction;
 use crate::resp::{Args, Reply};
@@ -148,6 +147,12 @@ impl Spec {
     #[inline]
     pub(crate) const fn manages_scripts(&self) -> bool {
         self.categories & SCRIPTING != 0 && self.keys.is_empty()
+    }
+
+    /// Whether clients read or change the stored scripts and libraries with it.
+    pub fn uses_texts(&self) -> bool {
+        let is_of_clients = self.scope != Scope::Connection && self.name != "script|cache";
+        self.manages_scripts() && is_of_clients && !self.has(ALLOW_BUSY)
     }
 }
 

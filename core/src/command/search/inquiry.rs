@@ -179,6 +179,26 @@ impl Inquiry {
         matches!(self.stage, Stage::Collect(_) | Stage::Delete(_))
     }
 
+    /// Whether its next round ranks the hits of several partitions, which have to show one moment.
+    pub(crate) fn is_ranking(&self) -> bool {
+        matches!(self.stage, Stage::Rank { .. }) && self.partitioning.partitions() > 1
+    }
+
+    /// Whether some partitions have answered the present round already.
+    pub(crate) fn is_amid_round(&self) -> bool {
+        self.deferred.has_begun()
+    }
+
+    /// Forgets their replies.
+    pub(crate) fn repeat_round(&mut self) {
+        self.deferred = Deferred::default();
+    }
+
+    /// Whether the reply of a partition is a ranking.
+    pub(crate) fn has_hits(reply: &[u8]) -> bool {
+        matches!(Report::decode(reply), Ok(Some(Report { finding: Finding::Hits(_), .. })))
+    }
+
     /// Whether its next round deletes keys.
     pub(crate) fn is_deleting(&self) -> bool {
         matches!(self.stage, Stage::Delete(_))

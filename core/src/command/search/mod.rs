@@ -39,6 +39,10 @@ const INFO: CommandId = CommandId::named("ft.info");
 const LIST: CommandId = CommandId::named("ft._list");
 pub(crate) const FT_SEARCH: CommandId = CommandId::named("ft.search");
 
+/// It lasts if a partition has lost the definition with its data. FT.CREATE adds it there.
+pub(crate) const REPLACED: &str =
+    "TRYAGAIN Not all partitions have this index. If this lasts, repeat its FT.CREATE";
+
 const INDEX: Argument = Argument::string("index");
 const ALL_INDEXES: &str = "O(N) where N is the number of indexes.";
 const EVERY_WRITE: Scope = Scope::EveryWrite(Merge::AllOk);
@@ -113,6 +117,11 @@ impl Spec {
     /// Whether it is FT.CREATE or FT.DROPINDEX.
     pub(crate) fn changes_indexes(&self) -> bool {
         matches!(self.id, CREATE | DROP)
+    }
+
+    /// Whether an engine adds an envelope to it in a transaction.
+    pub(crate) fn has_envelope(&self) -> bool {
+        self.runs_script() || self.id == FT_SEARCH
     }
 
     /// Whether it is FT.DROPINDEX.

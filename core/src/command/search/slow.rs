@@ -33,7 +33,7 @@ pub(super) struct Deferred {
 
 impl StepLimit {
     /// Only the limit of `driftless_search` applies.
-    pub(super) const SLOW: Self = Self(u64::MAX);
+    pub(crate) const SLOW: Self = Self(u64::MAX);
 
     pub(crate) fn quick(limits: &Limits, partitioning: &Partitioning) -> Self {
         let all = (limits.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM * QUICK_TURNS);

@@ -41,7 +41,7 @@ use crate::command::{self, Collected, CommandId, Counting, KEYRANGE, Scope, Spec
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
-use crate::engine::clients::admit::{Checks, Judges, Offered, Stop, read_window};
+use crate::engine::clients::admit::{Checks, Judges, Offered, Stop, Way, read_window};
 use crate::engine::clients::backup::Backups;
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::memory::report;
@@ -50,7 +50,7 @@ use crate::engine::clients::parked::{ParkedCommands, across, blocking, census, s
 use crate::engine::clients::pubsub::audience;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
-use crate::engine::clients::route::{cluster_mode, departed, guards};
+use crate::engine::clients::route::{cluster_mode, departed};
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::server::client_ids::ClientIds;
 use crate::engine::clients::server::cluster_wide::ClusterWide;
@@ -64,7 +64,7 @@ use crate::engine::clients::users::Users;
 use crate::engine::clients::users::users_copy::UsersCopy;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
-use crate::message::Agreed;
+use crate::message::{Agreed, Manner};
 use crate::resp::Args;
 use crate::ring::Ack;
 use crate::session::{Kind, UNCOUNTED_READ};
@@ -90,7 +90,6 @@ pub(super) struct Clients {
     pub(super) departed: departed::Departed,
     scripts: Scripts,
     pub(super) audience: audience::AudienceReports,
-    guards: guards::Guards,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -129,13 +128,12 @@ impl Clients {
             parked: ParkedCommands::default(),
             backups: Backups::default(),
             transactions: <_>::default(),
-            checks: Checks::new(&settings),
+            checks: Checks::default(),
             flushes: flushes::Flushes::default(),
             memory: memory::Memory::default(),
             departed: departed::Departed::default(),
             scripts: Scripts::default(),
             audience: <_>::default(),
-            guards: guards::Guards::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -221,8 +219,7 @@ impl Clients {
             cold_path();
             return Admission::Taken;
         };
-        let is_held = state.is_held() && !self.joins_submission((client, state), args, context);
-        if is_held || !state.has_room(&context.out.replies, &context.config.limits) {
+        if state.is_held() || !state.has_room(&context.out.replies, &context.config.limits) {
             cold_path();
             return Admission::Busy;
         }
@@ -233,7 +230,11 @@ impl Clients {
                 return Admission::Taken;
             }
         };
-        let command = Offered::new(client, (spec, args), counting, state, context);
+        let mut command = Offered::new(client, (spec, args), counting, state, context);
+        if context.partitioning.partitions() > 1 || !state.order.unsent.is_empty() {
+            let orders_pipelines = self.settings.clients().ordered_pipelines;
+            command.way = Some(Way::of(&command, state, orders_pipelines, context));
+        }
         if !read_window::admits(state, &command, partitions, context) {
             cold_path();
             return Admission::Busy;
@@ -242,8 +243,8 @@ impl Clients {
             cold_path();
             return Admission::Taken;
         }
-        let Self { checks, users, resharding, tracking, scripts, .. } = self;
-        let judges = Judges { users, resharding, tracking, scripts };
+        let Self { checks, users, resharding, tracking, .. } = self;
+        let judges = Judges { users, resharding, tracking };
         match checks.admit(&command, judges, partitions, context) {
             Err(Stop::Wait) => {
                 cold_path();
@@ -274,6 +275,10 @@ impl Clients {
         let ack = state.connection.ack;
         let kind = command.kind();
         let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
+        if state.has_open_write() && kind != Kind::Write {
+            agreed.manner = Manner::AfterWrites;
+        }
+        let gathers = command.way.is_some_and(|way| way.enter(state));
         if eventual.is_some() {
             // Any node serves such keys, so no client is sent to another one.
             agreed = Agreed { eventual, ..Agreed::default() };
@@ -294,19 +299,16 @@ impl Clients {
             self.flushes.note_queued(client, spec);
             return self.queue(&asked, partitions, context);
         }
-        if command.is_guarded && self.wraps((command, &asked), partitions, context) {
-            return;
-        }
         if spec.id == RESET {
             self.leave_channels(client, partitions, context);
         }
         if kind == Kind::Write && eventual.is_none() {
             let level = ack.unwrap_or(context.ring.settings().ack[usize::from(keyspace.0)]);
             if level != Ack::Majority {
-                return self.start_at_level(level, asked, partitions, context);
+                return self.start_at_level((level, gathers), asked, partitions, context);
             }
         }
-        self.start(&asked, partitions, context);
+        self.start_in_turn(&asked, gathers, partitions, context);
     }
 
     /// Carries out a command that has its place in the order of answers.
@@ -415,7 +417,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     let writes = matches!(spec.scope, Scope::Write | Scope::SplitWrite(_));
     let to_shard = spec.scope == Scope::Publish && !spec.keys.is_empty();
     Agreed {
-        local: false,
+        manner: Manner::Usual,
         all_nodes: false,
         eventual: None,
         moves: connection.in_cluster_mode && (reads || writes || to_shard),

@@ -16,8 +16,8 @@ use crate::command::connection::{
 };
 use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
-    self, Collected, EXEC_RO, Merge, Retry, SWAPDB, Scope, Spec, answers_most, answers_too_long,
-    home_of_swap, may_cross, may_join,
+    self, Collected, EXEC_RO, FT_SEARCH, Guard, Merge, Retry, SWAPDB, Scope, Spec, answers_most,
+    answers_too_long, home_of_swap, may_cross, may_join, may_join_from_0_8,
 };
 use crate::context::Context;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of};
@@ -25,7 +25,6 @@ use crate::engine::clients::parked::across;
 use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
 use crate::engine::clients::parked::login::Looked;
-use crate::engine::clients::route::guards;
 use crate::engine::clients::route::router::{CROSS_SLOT, homes_of, partition_of};
 use crate::engine::clients::scripts::{Scripts, may_leave};
 use crate::engine::clients::{Asked, Clients};
@@ -34,7 +33,7 @@ use crate::eventual::uses_keys;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
-use crate::ring::Ring;
+use crate::ring::{Level, Ring};
 use crate::session::{Client, Parked, Route, Words};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
@@ -63,7 +62,7 @@ impl Clients {
         let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
         let keyspace = keyspace.unwrap_or(asked.keyspace);
         let is_offered = across::is_offered(context.sessions.client(ticket.client));
-        let home = home_of(spec, args, keyspace, context.ring);
+        let home = home_of((spec, args), keyspace, is_offered, context.ring);
         if let Ok(Home::Consensus(home)) = home
             && self.router.redirect_queued(home, asked, context)
         {
@@ -74,7 +73,8 @@ impl Clients {
         let transaction = transaction.expect("the command belongs to it");
         let before = transaction.memory();
         let added = home.and_then(|home| home.join(keyspace, is_offered, transaction));
-        let added = added.and_then(|()| transaction.add(spec, args));
+        let added =
+            added.and_then(|()| transaction.add(spec, args, !matches!(home, Ok(Home::Anywhere))));
         transaction.failed |= added.is_err();
         let has_failed = transaction.failed;
         let grown = transaction.memory() - before;
@@ -160,7 +160,7 @@ impl Clients {
         let client = context.sessions.client(ticket.client).expect("it has just asked");
         let is_across = crosses(&transaction, client, &self.scripts, context);
         let commands = core::mem::take(&mut transaction.collected);
-        let has_script = transaction.has_script;
+        let has_script = transaction.has_script || transaction.has_query && is_across;
         if !transaction.others.is_empty() {
             transaction.open = false;
             connection(ticket, context).transaction = Some(transaction);
@@ -180,33 +180,25 @@ impl Clients {
     ) {
         let ticket = asked.ticket;
         let id = asked.ticket.client;
-        let Some(mut route) = route else {
+        let Some(route) = route else {
             if has_script {
                 self.parked.waits.await_everywhere(ticket, context);
                 self.add_envelopes(&mut commands, id, (None, None), context);
             }
             return self.parked.submitter.submit(asked, commands, context);
         };
-        let Client { connection, keeping, .. } = &*client(ticket, context);
-        let has_others = connection.transaction.as_ref().is_some_and(|it| it.awaits_reply());
-        let is_eager = has_script && commands.may_be_undone();
-        let needs_guard = is_eager || keeping.is_open_in(route.partition);
-        let guard = needs_guard.then(|| self.guards.next((id, route), is_eager, context)).flatten();
+        let has_others =
+            connection(ticket, context).transaction.as_ref().is_some_and(|it| it.awaits_reply());
         if has_others {
             context.sessions.park(ticket, Parked::Exec);
         }
-        if is_eager && may_leave(id, context) {
-            commands.each(|spec, _, args| {
-                route.may_leave |= spec.runs_script()
-                    && !self.scripts.learned.is_confined(spec, args, partitions, context);
-            });
-        }
-        if guard.is_some() {
-            guards::keep(asked, Words::Transaction(commands.clone()), route, context);
+        let needs_guard = has_script && may_leave(id, context) && commands.may_be_undone();
+        let guard = needs_guard.then(|| Guard::new(route.awaits_locks));
+        if needs_guard {
+            asked.keep(Words::Transaction(commands.clone()), route, context.sessions);
         }
         if has_script {
-            let how = (Some(route.partition), guard.filter(|_| is_eager));
-            self.add_envelopes(&mut commands, id, how, context);
+            self.add_envelopes(&mut commands, id, (Some(route.partition), guard), context);
         }
         let write = commands.finish_as(asked.spec, guard);
         let mut buffer = ArgsBuffer::default();
@@ -338,13 +330,13 @@ fn end_unapplied(asked: &Asked<'_>, put: fn(&mut Reply<'_>), context: &mut Conte
 
 /// Whether a transaction goes to the coordinator: its keys lie apart, or its scripts may leave
 /// their partition, and it is likely to be handed back or could not be.
-pub(super) fn crosses(
+fn crosses(
     transaction: &Transaction,
     client: &Client,
     scripts: &Scripts,
     context: &Context<'_>,
 ) -> bool {
-    let may_leave = guards::may_be_needed(context.ring) && across::is_offered(Some(client));
+    let may_leave = context.partitioning.partitions() > 1 && across::is_offered(Some(client));
     let mut crosses = transaction.is_across;
     if transaction.has_script && transaction.eventual.is_none() && may_leave && !crosses {
         crosses = !transaction.collected.may_be_undone();
@@ -381,7 +373,7 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     transaction.is_across = false;
     let commands = core::mem::take(&mut transaction.collected);
     commands.each(|spec, keyspace, args| {
-        transaction.failed |= match home_of(spec, args, keyspace, ring) {
+        transaction.failed |= match home_of((spec, args), keyspace, is_offered, ring) {
             Ok(Home::Anywhere | Home::Eventual(_)) | Err(_) => true,
             Ok(home) => home.join(keyspace, is_offered, transaction).is_err(),
         };
@@ -452,9 +444,9 @@ impl Home {
 
 /// Where a queued command runs. `Err` is the error to reply with.
 fn home_of(
-    spec: &Spec,
-    args: &Args<'_>,
+    (spec, args): (&Spec, &Args<'_>),
     keyspace: Keyspace,
+    may_span: bool,
     ring: &Ring,
 ) -> Result<Home, &'static str> {
     if matches!(spec.scope, Scope::Wait | Scope::Changes)
@@ -462,6 +454,17 @@ fn home_of(
         || spec.id == CLIENT_REPLY
     {
         return Err("ERR Command not allowed inside a transaction");
+    }
+    let may_share_moment = may_span && !ring.eventual_keyspaces().has(keyspace);
+    if may_join_from_0_8(spec) && may_share_moment && ring.level() >= Level::RELEASE_0_8 {
+        let all = ring.partitioning();
+        let is_across = all.partitions() > 1 || spec.id == FT_SEARCH;
+        let first = all.first();
+        return Ok(if is_across {
+            Home::Across(first, CROSS_SLOT)
+        } else {
+            Home::Consensus(first)
+        });
     }
     if !may_join(spec) {
         return Ok(Home::Anywhere);

@@ -4,15 +4,16 @@
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::Scope;
+use crate::command::{Retry, Scope};
 use crate::context::Context;
 use crate::engine::clients::parked::Parts;
 use crate::engine::clients::parked::login::{Looked, Next};
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
+use crate::message::Ticket;
 use crate::outputs::SecretOutcome;
 use crate::resp::ArgsBuffer;
-use crate::session::Sender;
+use crate::session::{Kept, Sender, Words};
 
 impl Clients {
     /// Takes the replies that are not for clients, and goes on with all that has waited for them.
@@ -35,6 +36,9 @@ impl Clients {
         while let Some((ticket, kept, retry)) = context.sessions.take_handed_back() {
             self.resend((ticket, *kept, retry), partitions, context);
         }
+        if context.sessions.has_turns() {
+            self.send_pipelines(partitions, context);
+        }
         while let Some((ticket, reason)) = context.sessions.take_notice() {
             self.parked.take_notice(ticket.client, reason, &mut self.backups, context);
         }
@@ -43,12 +47,16 @@ impl Clients {
     /// Gives each reply to its sender, or to the owner of its parked command.
     #[cold]
     fn take_caught(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let Self { parked, router, users, resharding, refusals, .. } = self;
         for (ticket, reply) in context.sessions.take_caught() {
+            let Self { parked, router, users, resharding, refusals, .. } = self;
             match Sender::of(ticket) {
                 None => {
                     let parts = Parts { router, users, resharding };
-                    parked.take_reply(ticket, &reply, parts, refusals, partitions, context);
+                    let unit =
+                        parked.take_reply(ticket, &reply, parts, refusals, partitions, context);
+                    if let Some(reply) = unit {
+                        self.take_unit(ticket.client, &reply, context);
+                    }
                 }
                 Some(Sender::Pop) => parked.blocked.take_popped(ticket.sequence, &reply, context),
                 Some(Sender::Census) => parked.census.take_answer(ticket, &reply),
@@ -58,6 +66,32 @@ impl Clients {
                     resharding.take_import(source, ticket, &reply, context.now.mono);
                 }
             }
+        }
+    }
+
+    /// Sends a command again that a partition has handed back.
+    #[cold]
+    fn resend(
+        &mut self,
+        (ticket, kept, retry): (Ticket, Kept, Retry),
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Kept { spec, keyspace, proto, agreed, words, route } = kept;
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let args = match &words {
+            Words::Command(words) => buffer.decode(words).expect("it was encoded here"),
+            Words::Transaction(_) => buffer.compose(&mut bytes, &[b"exec"]),
+        };
+        let asked = &Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+        let how = (route, retry);
+        match &words {
+            Words::Transaction(commands) => {
+                self.resend_transaction(asked, commands.clone(), how, partitions, context);
+            }
+            _ if spec.runs_script() => self.resend_script(asked, how, partitions, context),
+            Words::Command(_) => self.start(asked, partitions, context),
         }
     }
 

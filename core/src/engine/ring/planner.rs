@@ -14,6 +14,7 @@ use crate::engine::ring::closing::ClosingTally;
 use crate::engine::ring::coordinator::Coordinator;
 use crate::engine::ring::{silent, silent_for, space};
 use crate::ids::{Epoch, Index, Keyspace, NodeId, PartitionId};
+use crate::message::Manner;
 use crate::outputs::Work;
 use crate::placement::Colocation;
 use crate::replica::Replica;
@@ -233,7 +234,7 @@ fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut
     let keyspace = Keyspace(0);
     let proto = Proto::Resp2;
     replica.accept_write(
-        &Request { origin, spec, keyspace, proto, args, forwarded: None, local: false },
+        &Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual },
         context,
     );
 }

@@ -40,7 +40,9 @@ impl LocalDrafts {
         for partition in locked.map(|(partition, _)| *partition).collect::<Vec<_>>() {
             let load = || batch.take_excerpt(partition, context.config);
             let excerpt = self.excerpts.entry(partition).or_insert_with(load).as_ref();
-            let replica = partitions.replica_mut(partition).filter(|it| it.may_draft(id));
+            let replica = partitions
+                .replica_mut(partition)
+                .filter(|it| it.may_draft(id) && !it.builds_index());
             let source = match (excerpt, &replica) {
                 (Some(excerpt), _) => Source::Excerpt(excerpt),
                 (None, Some(replica)) => Source::Replica(replica),

@@ -148,7 +148,7 @@ impl Replica {
         &mut self,
         receivers: Receivers<'_>,
         answer: &mut Vec<u8>,
-        twin: Option<Box<LongCommand>>,
+        (version, twin): (Version, Option<Box<LongCommand>>),
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
@@ -161,7 +161,7 @@ impl Replica {
         if let Some(Forwarded { node, sequence, .. }) = *receivers.forwarded {
             let is_kept = answer.len() <= context.sessions.room.portion().max(LARGE_ANSWER);
             let kept = if is_kept { &answer[..] } else { LOST };
-            self.answers.record(node, sequence, kept);
+            self.answers.record(node, sequence, kept, version);
             context.sessions.room.take(kept.len());
         }
         let Some(twin) = twin else {

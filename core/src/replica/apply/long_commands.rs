@@ -159,6 +159,7 @@ impl LongCommands {
 #[derive(Debug)]
 struct Running {
     number: u64,
+    version: Version,
     waiter: Waiter,
     forwarded: Option<Forwarded>,
     /// Where its entry goes on.
@@ -222,7 +223,8 @@ impl Replica {
         let command = Box::new(command.within(context.config.limits.result_bytes));
         let number = self.run_apart(command, Origin::None, context);
         let twin = self.applying.twin.take(version);
-        self.long_commands.running = Some(Running { number, waiter, forwarded, next, twin });
+        self.long_commands.running =
+            Some(Running { number, version, waiter, forwarded, next, twin });
     }
 
     /// The same for a piece of a transaction across partitions.
@@ -240,7 +242,14 @@ impl Replica {
             let visited = piece.run();
             Done::Piece { partition, number, piece, visited }
         }));
-        let running = Running { number, waiter, forwarded: None, next, twin: None };
+        let running = Running {
+            number,
+            version: Version::default(),
+            waiter,
+            forwarded: None,
+            next,
+            twin: None,
+        };
         self.long_commands.running = Some(running);
     }
 
@@ -283,7 +292,13 @@ impl Replica {
         let (mut answer, batch) = result.rejoin(&mut self.base.store);
         self.applying.resume(batch, running.next);
         let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };
-        self.answer_large_write(receivers, &mut answer, running.twin, outbox, context);
+        self.answer_large_write(
+            receivers,
+            &mut answer,
+            (running.version, running.twin),
+            outbox,
+            context,
+        );
     }
 
     /// Tells other nodes now and then that their commands run, so that they do not send them again.

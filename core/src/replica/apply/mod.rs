@@ -474,12 +474,12 @@ impl Replica {
     ) {
         if answer.len() > LARGE_ANSWER {
             let twin = self.applying.twin.take(version);
-            return self.answer_large_write(receivers, answer, twin, outbox, context);
+            return self.answer_large_write(receivers, answer, (version, twin), outbox, context);
         }
         let waiter = *receivers.waiter;
         let forwarded = *receivers.forwarded;
         if let Some(Forwarded { node, sequence, .. }) = forwarded {
-            self.answers.record(node, sequence, answer);
+            self.answers.record(node, sequence, answer, version);
             context.sessions.room.take(answer.len());
         } else if matches!(waiter.origin, Origin::None) {
             return;

@@ -15,6 +15,7 @@ use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId};
 use crate::message::Sequence;
 use crate::session::LOST;
+use crate::store::Version;
 
 /// Answers up to this size are always kept.
 pub(crate) const LARGE_ANSWER: usize = 1 << 10;
@@ -34,6 +35,8 @@ struct Stream {
     /// Lengths of the answers that are not settled yet, oldest first. The newest one is for `last`.
     lengths: VecDeque<u32>,
     bytes: VecDeque<u8>,
+    /// The versions of the newest of those writes. No snapshot has them.
+    versions: VecDeque<Version>,
 }
 
 /// The decision on a forwarded write.
@@ -82,17 +85,25 @@ impl Answers {
     }
 
     /// Stores the answer to a fresh write.
-    pub(crate) fn record(&mut self, node: NodeId, sequence: Sequence, answer: &[u8]) {
+    pub(crate) fn record(
+        &mut self,
+        node: NodeId,
+        sequence: Sequence,
+        answer: &[u8],
+        version: Version,
+    ) {
         let stream = self.streams.get_mut(&node).expect("it was judged before");
         if sequence.number > stream.last + 1 {
             // The writes between were settled elsewhere and never applied here.
             assert!(sequence.settled + 1 >= sequence.number, "writes are applied in order");
             stream.lengths.clear();
             stream.bytes.clear();
+            stream.versions.clear();
         }
         stream.last = sequence.number;
         stream.lengths.push_back(answer.len() as u32);
         stream.bytes.extend(answer);
+        stream.versions.push_back(version);
     }
 
     /// The answer to a write that was applied before, if it is not settled.
@@ -108,6 +119,14 @@ impl Answers {
     pub(crate) fn has_applied(&self, Forwarded { node, sequence, .. }: Forwarded) -> bool {
         let stream = self.streams.get(&node);
         stream.is_some_and(|it| (it.life, it.last) >= (sequence.life, sequence.number))
+    }
+
+    /// The version of an applied write; 0 if that is not known.
+    pub(crate) fn version_of(&self, Forwarded { node, sequence, .. }: Forwarded) -> Version {
+        let stream = self.streams.get(&node).filter(|stream| stream.life == sequence.life);
+        let newer = |it: &Stream| it.last.checked_sub(sequence.number);
+        let version = stream.and_then(|it| it.versions.iter().nth_back(newer(it)? as usize));
+        version.copied().unwrap_or_default()
     }
 
     /// A copy that gives the same verdicts.
@@ -166,7 +185,7 @@ impl Answers {
             if total != bytes.len() as u64 || u64::from(count) > last {
                 return Err(Malformed);
             }
-            streams.insert(node, Stream { life, last, lengths, bytes });
+            streams.insert(node, Stream { life, last, lengths, bytes, versions: VecDeque::new() });
         }
         Ok(Self { streams })
     }
@@ -186,6 +205,9 @@ impl Stream {
                 return;
             };
             self.bytes.drain(..length as usize);
+            if self.versions.len() > self.lengths.len() {
+                self.versions.pop_front();
+            }
         }
     }
 
@@ -228,14 +250,17 @@ mod tests {
         for number in 1..=3 {
             let write = sequence(1, number, 0);
             assert_eq!(answers.judge(NODE, write), Verdict::Fresh);
-            answers.record(NODE, write, &[number as u8; 3]);
+            answers.record(NODE, write, &[number as u8; 3], Version(10 * number));
         }
+        let write = Forwarded { node: NODE, sequence: sequence(1, 2, 0), proto: <_>::default() };
+        assert_eq!(answers.version_of(write), Version(20));
         assert_eq!(answers.judge(NODE, sequence(1, 2, 0)), Verdict::Repeated);
         assert_eq!(answers.answer(NODE, sequence(1, 2, 0)), Some([2; 3].to_vec()));
         assert_eq!(answers.judge(NODE, sequence(1, 5, 0)), Verdict::Refused, "4 is missing");
         assert_eq!(answers.judge(NODE, sequence(1, 6, 5)), Verdict::Fresh, "5 is settled");
-        answers.record(NODE, sequence(1, 6, 5), b"six");
+        answers.record(NODE, sequence(1, 6, 5), b"six", Version(60));
         assert_eq!(answers.answer(NODE, sequence(1, 2, 0)), None, "2 is settled");
+        assert_eq!(answers.version_of(write), Version(0));
         assert_eq!(answers.answer(NODE, sequence(1, 6, 0)), Some(b"six".to_vec()));
         assert_eq!(answers.judge(NODE, sequence(2, 1, 0)), Verdict::Fresh, "a new life");
         assert_eq!(answers.judge(NODE, sequence(1, 7, 6)), Verdict::Outlived(Life(2)));
@@ -247,7 +272,7 @@ mod tests {
         for number in 1..=9 {
             let write = sequence(4, number, number / 2);
             assert_eq!(answers.judge(NODE, write), Verdict::Fresh);
-            answers.record(NODE, write, b"+OK\r\n");
+            answers.record(NODE, write, b"+OK\r\n", Version(number));
         }
         let mut buffer = Vec::new();
         answers.put(&mut buffer);

@@ -52,7 +52,7 @@ use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Receiver, Request, Shortage, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{self, Answer, Fate, Forward, Message};
+use crate::message::{self, Answer, Fate, Forward, Manner, Message};
 use crate::replica::write::step_down;
 use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
@@ -61,7 +61,8 @@ use crate::session::Sender;
 pub(crate) use applied_once::{Answers, LARGE_ANSWER, Verdict};
 pub(super) use fair_turns::WriteOrder;
 pub(crate) use former::FormerReceivers;
-pub(super) use no_leader::{NEEDS_FULL_DISK, NO_LEADER};
+pub(super) use no_leader::NEEDS_FULL_DISK;
+pub(crate) use no_leader::NO_LEADER;
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
 pub(crate) use stranded::Stranded;
@@ -185,10 +186,14 @@ pub(crate) fn receive(
     // The ack level `local` answers before the write is applied. That is right only if no earlier
     // write of its node is missing, because the replicas would refuse it then.
     let is_unbroken = write.is_some_and(|write| receiver.is_unbroken(write));
-    let local = is_unbroken && forward.local;
+    let manner = match forward.manner {
+        Manner::Local if write.is_none() => Manner::AfterWrites,
+        Manner::Local if !is_unbroken => Manner::Usual,
+        manner => manner,
+    };
     replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
-    let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
+    let request = Request { origin, spec, keyspace, proto, args, forwarded, manner };
     if anyone_tells(&request) && !replica.sparing.is_behind() {
         replica.tell_changes(&request, context);
     } else if replica.holds(&request, true, context) {

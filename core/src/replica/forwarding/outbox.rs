@@ -22,7 +22,7 @@ use crate::config::EngineConfig;
 use crate::context::{Context, Probes, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
-use crate::message::{Answer, Fate, Forward, Sequence};
+use crate::message::{Answer, Fate, Forward, Manner, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::early::EarlyReplies;
 use crate::replica::forwarding::large_write;
@@ -31,6 +31,7 @@ use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::pubsub::channels::repeat_latest_change;
 use crate::replica::transactions::submissions::patience_with;
 use crate::resp::ArgsBuffer;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The expected size of the first answers, in bytes.
@@ -274,6 +275,7 @@ impl Outbox {
             }
             // A write names itself. A repeated read names the write that it must not see.
             let named = item.number.or(item.before);
+            let lacks_dates = item.manner == Manner::Dated && !knows_dates(node, context);
             let forward = Forward {
                 partition: id,
                 term,
@@ -282,7 +284,7 @@ impl Outbox {
                 place: self.place,
                 id: command,
                 write: named.map(|number| Sequence { life: context.life, number, settled }),
-                local: item.local,
+                manner: if lacks_dates { Manner::Usual } else { item.manner },
                 proto: item.proto,
                 keyspace: item.keyspace,
                 args: &item.args,
@@ -702,4 +704,10 @@ impl Outbox {
 /// leader that is named itself.
 fn is_reachable(leader: NodeId, context: &Context<'_>) -> bool {
     context.peers.connected(leader)
+}
+
+/// Whether a node can date its replies. It may have announced that before the cluster has risen.
+fn knows_dates(node: NodeId, context: &Context<'_>) -> bool {
+    let level = Some(context.ring.level()).filter(|level| *level >= Level::RELEASE_0_8);
+    level.or_else(|| context.peers.level(node)) >= Some(Level::RELEASE_0_8)
 }

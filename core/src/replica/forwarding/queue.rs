@@ -25,6 +25,7 @@ use crate::bytes::BufferPool;
 use crate::command::{Scope, Spec};
 use crate::context::{Caller, Context, Origin, Request, writes};
 use crate::ids::{Keyspace, PartitionId};
+use crate::message::Manner;
 use crate::replica::forwarding::moves_element;
 use crate::replica::read::read_order::{self, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
@@ -32,7 +33,8 @@ use crate::time::Instant;
 
 pub(super) use repeat::Resend;
 
-/// The answer to a read that cannot be repeated, because its client may have written the key since.
+/// The answer to a read that cannot be repeated, because a later write of its client is applied,
+/// and its keys may have changed since.
 pub(crate) const OVERTAKEN: &str =
     "TRYAGAIN The leader was lost before it answered, and the key was written since: read it again";
 
@@ -53,12 +55,9 @@ pub(super) struct Item {
     pub(super) args: Vec<u8>,
     /// Its number among the writes, once a leader may have taken it.
     pub(super) number: Option<u64>,
-    /// For a read that is sent again: the number of a later write that it must not see.
+    /// For a read that is sent again: the number of the next write of its client.
     pub(super) before: Option<u64>,
-    /// Whether it is such a read, and any later write of its client has a number.
-    pub(super) precedes_write: bool,
-    /// See [`Request::local`].
-    pub(super) local: bool,
+    pub(super) manner: Manner,
     writes: bool,
     /// The attempt that last sent it; 0 if no present attempt may have been taken.
     attempt: u64,
@@ -79,9 +78,9 @@ pub(super) struct Item {
 impl Item {
     /// The command, without its number.
     pub(super) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
-        let Self { origin, spec, keyspace, proto, local, .. } = *self;
+        let Self { origin, spec, keyspace, proto, manner, .. } = *self;
         let args = buffer.decode(&self.args).expect("it was encoded here");
-        Request { origin, spec, keyspace, proto, args, forwarded: None, local }
+        Request { origin, spec, keyspace, proto, args, forwarded: None, manner }
     }
 
     /// Whether a leader may have taken it, in the last attempt that sent it or in an earlier one.
@@ -228,8 +227,7 @@ impl Queue {
             args,
             number: None,
             before: None,
-            precedes_write: false,
-            local: request.local,
+            manner: request.manner,
             writes: writes(request.spec),
             attempt: 0,
             in_doubt: false,
@@ -345,7 +343,7 @@ impl Queue {
     pub(super) fn has_numbered_write(&self) -> bool {
         let mut sent = self.items.range(..(self.reached - self.first) as usize);
         let is_numbered = |it: &Item| it.number.is_some() && !moves_element(it.origin, it.spec);
-        sent.any(|it| !it.done && (it.precedes_write || is_numbered(it)))
+        sent.any(|it| !it.done && (it.before.is_some() || is_numbered(it)))
     }
 
     /// Offers the commands that no leader can have taken, and finishes those that `take` takes.
@@ -397,7 +395,7 @@ impl Queue {
     pub(super) fn finish_here(&mut self, id: u64, attempt: u64) {
         self.newest_answer = attempt;
         // Any other read follows the open reads of its client, and waits for them in the replica.
-        if self.item(id).is_some_and(|item| item.precedes_write) {
+        if self.item(id).is_some_and(|item| item.before.is_some()) {
             self.newest_read = attempt;
         }
         self.finish(id);
@@ -516,7 +514,6 @@ impl Queue {
                 self.numbered -= 1;
             }
             item.before = None;
-            item.precedes_write = false;
             self.reached -= 1;
             self.applied = self.applied.min(self.reached);
         }

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{Answer, Fate, Forward};
+use crate::message::{Answer, Fate, Forward, Manner};
 use crate::replica::Replica;
 use crate::replica::forwarding::{Answers, Outbox};
 use crate::resp::ArgsBuffer;
@@ -214,7 +214,7 @@ impl Waiting {
                     place: 0,
                     id,
                     write: Some(name.sequence),
-                    local: false,
+                    manner: Manner::Usual,
                     proto,
                     keyspace,
                     args: &write.args,

@@ -22,7 +22,7 @@ use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
 use crate::config::{self};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
-use crate::message::{self, EventPlace, Message, Published, SubscriberList};
+use crate::message::{self, EventPlace, Manner, Message, Published, SubscriberList};
 use crate::peers::{Peer, Peers};
 use crate::replica::apply::long_commands::LongCommands;
 use crate::replica::base::Base;
@@ -329,7 +329,8 @@ impl Channels {
             }
             // A deposed leader would miss the subscribers of its successor.
             let is_confirmed = lease || command.round <= base.raft.confirmed_round();
-            let has_run = is_confirmed && self.run_command(base, &command, context);
+            let is_next = command.follows <= base.raft.commit();
+            let has_run = is_confirmed && is_next && self.run_command(base, &command, context);
             if !has_run {
                 self.waiting.push(command);
             }
@@ -553,7 +554,7 @@ pub(in crate::replica) fn repeat_latest_change(
         let keyspace = Keyspace(0);
         let proto = Proto::Resp2;
         let request =
-            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+            Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual };
         outbox.push(&request, context);
     }
 }

@@ -3,11 +3,14 @@
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::command::{self, Outcome, Reading, Scope, Spec};
+use crate::command::{self, Date, Outcome, Reading, Scope, Spec};
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Request, scan};
+use crate::entry::Forwarded;
+use crate::message::Manner;
 use crate::replica::Replica;
 use crate::replica::forwarding::OVERTAKEN;
+use crate::replica::read::changes::index_of;
 use crate::replica::read::reads::Found;
 use crate::replica::ring::closing::refusal;
 use crate::resp::Bounded;
@@ -45,8 +48,7 @@ impl Replica {
         let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = Bounded::new(&mut bytes, *proto, most);
         let error = refusal(request, &self.base.store).or(is_locked.then_some(command::LOCKED));
-        // A repeated read names the next write of its client, and must not see that write.
-        let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write));
+        let is_overtaken = request.forwarded.is_some_and(|next| self.has_passed(request, next));
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done
@@ -64,15 +66,39 @@ impl Replica {
             return if waits {
                 Found::MustWait
             } else {
-                self.read_later(request, reading, context)
+                match self.read_later(request, reading, context) {
+                    Found::Long(command) => Found::Long(command.dated(self.date(request)).into()),
+                    other => other,
+                }
             };
         }
         if self.eviction.tracks_accesses() {
             self.eviction.note_read(&self.base, request, found.get().hits, &mut bytes, context);
         }
+        if let Some(date) = self.date(request).filter(|_| error.is_none()) {
+            date.put(&mut bytes);
+        }
         // With a share, replies are bounded by their real sizes.
         self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
         Found::Answer(bytes, found.get())
+    }
+
+    /// Whether a repeated read can no longer take effect before the `next` write of its client.
+    #[cold]
+    fn has_passed(&self, read: &Request<'_>, next: Forwarded) -> bool {
+        let version = self.answers.version_of(next);
+        self.answers.has_applied(next)
+            && !read.command().is_unchanged_since(version, &self.base.store, self.base.applied_at())
+    }
+
+    /// The date of a read that looks now, if it asks for one.
+    #[inline(always)]
+    fn date(&self, read: &Request<'_>) -> Option<Date> {
+        (read.manner == Manner::Dated).then(|| {
+            let applied = self.position().index;
+            let newest = read.command().newest_version(&self.base.store, self.base.applied_at());
+            Date { term: self.base.raft.term(), applied, newest: index_of(newest).min(applied) }
+        })
     }
 
     /// The time by which a read finds keys overdue.

@@ -1,6 +1,6 @@
 //! Linearizable reads: when a leader may answer one.
 //!
-//! A read adds nothing to the log. The leader answers it from its store, once four things hold:
+//! A read adds nothing to the log. The leader answers it from its store, once five things hold:
 //!
 //! 1. **It still led when the read arrived.** Either its lease held then, or a majority has since
 //!    confirmed a round of messages (as in `ReadIndex`). `raft::lease` says why each is a proof.
@@ -11,8 +11,9 @@
 //!    [`expiry`](crate::replica::memory::expiry).
 //! 4. **No earlier read of its client still needs this leader**: see
 //!    [`read_order`](super::read_order).
+//! 5. **The earlier writes of its client are committed**: see [`Manner::AfterWrites`].
 //!
-//! Usually all four hold on arrival, and [`Replica::accept_read`] answers at once. Otherwise the
+//! Usually all five hold on arrival, and [`Replica::accept_read`] answers at once. Otherwise the
 //! read waits in [`Reads`]. It reads the store at its [`Position`] in the log, so it sees no write
 //! that its client has sent later. It keeps that answer until [`Replica::serve_reads`] may send it.
 //! A leader that is deposed first passes the read on, by [`Replica::give_back`].
@@ -26,7 +27,7 @@ use crate::command::{self, LongCommand, LongResult, Scope, Spec};
 use crate::context::{Context, Origin, Request};
 use crate::entry::Forwarded;
 use crate::ids::{Index, Keyspace};
-use crate::message::Fate;
+use crate::message::{Fate, Manner};
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
@@ -88,6 +89,9 @@ pub(crate) struct WaitingRead {
     state: State,
     /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
     pub(in crate::replica) round: u64,
+    manner: Manner,
+    /// The entry to commit before it is answered; 0 if there is none, or once it is committed.
+    pub(in crate::replica) follows: Index,
 }
 
 /// The place of a read that begins to wait. [`WaitingRead`] describes the fields.
@@ -96,6 +100,7 @@ struct Arrival {
     position: Position,
     arrived: WallTime,
     next_entry: Index,
+    follows: Index,
 }
 
 /// How far a waiting read is.
@@ -141,9 +146,9 @@ impl WaitingRead {
         }
     }
 
-    /// Whether it has not read the store yet, or its round is not confirmed.
+    /// Whether it has not read the store yet, or still awaits a round or a commit.
     pub(in crate::replica) fn needs_leader(&self) -> bool {
-        self.round > 0 || matches!(self.state, State::Waits)
+        self.round > 0 || self.follows > Index(0) || matches!(self.state, State::Waits)
     }
 
     /// Whether it needs the leader, or an earlier read of its client does. Call it for all reads in
@@ -157,8 +162,8 @@ impl WaitingRead {
 
     fn new(request: &Request<'_>, arrival: Arrival, state: State, round: u64) -> Self {
         let args = request.args.encoded();
-        let Request { origin, spec, keyspace, proto, forwarded, .. } = *request;
-        let Arrival { position, arrived, next_entry } = arrival;
+        let Request { origin, spec, keyspace, proto, forwarded, manner, .. } = *request;
+        let Arrival { position, arrived, next_entry, follows } = arrival;
         Self {
             origin,
             spec,
@@ -172,6 +177,8 @@ impl WaitingRead {
             in_outbox: None,
             state,
             round,
+            manner,
+            follows,
         }
     }
 }
@@ -180,6 +187,8 @@ impl WaitingRead {
 #[derive(Debug)]
 pub(crate) struct Reads {
     waiting: Vec<WaitingRead>,
+    /// Whether any of them may have to look at the store.
+    may_look: bool,
     /// Those that still need this replica to lead. Later reads of their clients wait for them.
     unfinished: LatestReads,
     /// Bytes in the answers of waiting reads.
@@ -199,6 +208,7 @@ impl Default for Reads {
         let unfinished = LatestReads::default();
         Self {
             waiting: Vec::new(),
+            may_look: false,
             unfinished,
             found_bytes: 0,
             finds,
@@ -301,9 +311,9 @@ impl Reads {
 
     /// The batch moves from the index `before` to `after`.
     pub(in crate::replica) fn move_reads(&mut self, before: Index, after: Index) {
-        for read in self.waiting.iter_mut().filter(|read| read.position.index == before) {
-            read.position.index = after;
-        }
+        let indexes =
+            self.waiting.iter_mut().flat_map(|it| [&mut it.position.index, &mut it.follows]);
+        indexes.filter(|index| **index == before).for_each(|index| *index = after);
     }
 
     /// A read that ran outside of turns has its answer.
@@ -319,6 +329,7 @@ impl Reads {
         self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
         context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
         read.state = result.reply.map_or(State::Waits, |reply| State::Ran(reply, result.found));
+        self.may_look = true;
     }
 
     /// The read that runs under a number, unless the replica has returned it.
@@ -352,6 +363,7 @@ impl Reads {
         let read = read.expect("its script has just run");
         read.state = state;
         self.found_bytes += read.found_bytes();
+        self.may_look = true;
     }
 
     /// The reads that run outside of turns.
@@ -390,6 +402,13 @@ impl Reads {
 }
 
 impl Base {
+    /// The entry that has to be committed before a command is answered, or 0.
+    #[inline(always)]
+    fn followed_by(&self, request: &Request<'_>) -> Index {
+        let last = (request.manner == Manner::AfterWrites).then(|| self.last_write());
+        last.filter(|last| *last > self.raft.commit()).unwrap_or(Index(0))
+    }
+
     /// A read waits for `position`. If that is the end of this turn's batch, no later write may
     /// join the batch, because the read would see that write.
     fn close_batch_for(&mut self, position: Position) {
@@ -417,7 +436,7 @@ impl Replica {
         if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
             return;
         }
-        self.prepare_watch(request.spec, context);
+        self.prepare_tracing(request, context);
         if request.spec.runs_script() {
             self.note_skew(context);
         }
@@ -426,6 +445,7 @@ impl Replica {
         let has_needed_writes = needed <= Position::after(self.base.applied);
         let is_next =
             self.reads.is_empty() || !self.reads.unfinished.has_any(request.origin, request.spec);
+        let is_next = is_next && self.base.followed_by(request) == Index(0);
         // Even without a lease, the read looks at the store now. Only its answer has to wait.
         match has_needed_writes.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
@@ -436,13 +456,14 @@ impl Replica {
         }
     }
 
-    /// Queues a command of Pub/Sub. It reads no key, so it waits for no write.
+    /// Queues a command of Pub/Sub. It reads no key, so it waits only for the writes of its client.
     #[inline]
     fn accept_channel_command(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         let arrival = Arrival {
             position: Position::after(self.base.applied),
             arrived: self.base.applied_at(),
             next_entry: self.base.batch_index(),
+            follows: self.base.followed_by(request),
         };
         let command = WaitingRead::new(request, arrival, State::Waits, 0);
         context.sessions.room.take(command.memory());
@@ -474,13 +495,15 @@ impl Replica {
         let round = if has_lease { 0 } else { self.reads.round_of_turn(&mut self.base) };
 
         // Reads look at the store in the order of their arrival, which `look_up` relies on.
-        let previous =
-            self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
+        let earlier = if self.reads.may_look { &self.reads.waiting[..] } else { &[] };
+        let previous = earlier.iter().rev().find(|read| matches!(read.state, State::Waits));
         position = previous.map_or(position, |read| position.max(read.position));
         self.base.close_batch_for(position);
+        self.reads.may_look |= matches!(state, State::Waits);
 
         let arrived = self.base.clock(context);
-        let arrival = Arrival { position, arrived, next_entry: self.base.batch_index() };
+        let follows = self.base.followed_by(request);
+        let arrival = Arrival { position, arrived, next_entry: self.base.batch_index(), follows };
         context.sessions.room.take(request.args.encoded_len());
         let read = WaitingRead::new(request, arrival, state, round);
         if read.needs_leader() {
@@ -543,7 +566,7 @@ impl Replica {
 
     /// Lets the reads that waited for `position` read the store.
     pub(in crate::replica) fn look_up(&mut self, position: Position, context: &mut Context<'_>) {
-        if self.reads.is_empty() {
+        if !self.reads.may_look {
             return;
         }
         let mut reads = core::mem::take(&mut self.reads.waiting);
@@ -552,8 +575,9 @@ impl Replica {
         let mut waiting = reads.iter_mut().filter(|read| matches!(read.state, State::Waits));
         while let Some(read) = waiting.next().filter(|read| read.position <= position) {
             let args = buffer.decode(&read.args).expect("it was encoded here");
-            let WaitingRead { origin, spec, keyspace, proto, arrived, forwarded, .. } = *read;
-            let request = Request { origin, spec, keyspace, proto, args, forwarded, local: false };
+            let WaitingRead { origin, spec, keyspace, proto, arrived, forwarded, manner, .. } =
+                *read;
+            let request = Request { origin, spec, keyspace, proto, args, forwarded, manner };
             read.state = match self.look(&request, Some(arrived), context) {
                 Found::Answer(bytes, lookups) => self.reads.keep(bytes, lookups, context),
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
@@ -561,6 +585,7 @@ impl Replica {
                 Found::MustWait => State::Waits,
             };
         }
+        self.reads.may_look = reads.iter().rev().any(|read| matches!(read.state, State::Waits));
         self.reads.waiting = reads;
     }
 
@@ -584,6 +609,9 @@ impl Replica {
         for mut read in waiting {
             if read.round <= confirmed {
                 read.round = 0;
+            }
+            if read.follows <= self.base.raft.commit() {
+                read.follows = Index(0);
             }
             let is_final = !read.is_unfinished(&mut self.reads.unfinished);
             // The answer of a copy counts only if the outbox hands the read over.
@@ -630,11 +658,11 @@ impl Replica {
         }
     }
 
-    /// Whether a later write of its client may have changed the keys of a waiting read already.
-    fn is_overtaken(&self, read: &WaitingRead, args: &Args<'_>, context: &Context<'_>) -> bool {
+    /// Whether a later write of its client may have been applied before a waiting read.
+    fn is_overtaken(&self, read: &WaitingRead, context: &Context<'_>) -> bool {
         let reached = self.position();
         let is_ahead = matches!(read.state, State::Waits) && read.position >= reached;
-        let may_have_later_write = match read.origin {
+        match read.origin {
             _ if is_ahead || reached.index < read.next_entry => false,
             Origin::Client(ticket) => context.sessions.writes_after(ticket),
             Origin::Engine(engine, ticket) => {
@@ -642,17 +670,7 @@ impl Replica {
                 has_later && !read.spec.has(flag::PUBSUB)
             }
             Origin::None | Origin::Peer { .. } => false,
-        };
-        if !may_have_later_write {
-            return false;
         }
-        // If the read stands within an entry, a write of that same entry may come after it.
-        let within = u64::from(read.position.place < u32::MAX);
-        command::reads_any(read.spec, args, |name| {
-            let Some(name) = name else { return true };
-            let last = self.touched.last_write(name).max(self.touched.last_write_of_all());
-            last.0 + within > read.position.index.0
-        })
     }
 
     /// Passes reads on to the next leader, or returns them to the node that forwarded them.
@@ -675,9 +693,8 @@ impl Replica {
                 Origin::None => {}
                 Origin::Client(_) | Origin::Engine(..) => {
                     let args = buffer.decode(&read.args).expect("it was encoded here");
-                    let overtaken =
-                        read.forwarded.is_some() || self.is_overtaken(&read, &args, context);
-                    let WaitingRead { origin, spec, keyspace, proto, .. } = read;
+                    let overtaken = read.forwarded.is_some() || self.is_overtaken(&read, context);
+                    let WaitingRead { origin, spec, keyspace, proto, manner, .. } = read;
                     // A repeated read must not see a newer state than its place allows.
                     if overtaken || sent.has_later(origin, spec) {
                         let text = if overtaken { OVERTAKEN } else { PASSED };
@@ -685,8 +702,8 @@ impl Replica {
                         continue;
                     }
                     let forwarded = None;
-                    let local = false;
-                    let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
+                    let request =
+                        Request { origin, spec, keyspace, proto, args, forwarded, manner };
                     if !self.recalled.add(&request, context) {
                         outbox.push(&request, context);
                     }

@@ -99,7 +99,7 @@ fn apply_batch(
         }
         if let Some(forwarded) = forwarded {
             // Its node may still send the write again, and then needs this answer.
-            answers.record(forwarded.node, forwarded.sequence, &answer);
+            answers.record(forwarded.node, forwarded.sequence, &answer, applying.version);
             if answer.len() > LARGE_ANSWER {
                 answers.shed((config.limits.result_bytes / 8).max(KEPT_BYTES));
             }

@@ -131,7 +131,10 @@ impl Participant {
 
     /// Whether a command has to wait for the end of the locks.
     pub(in crate::replica) fn delays(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
-        self.bars(request) && self.is_patient(context)
+        // Replicas never refuse a change of scripts, since old logs have those under locks.
+        let meets_texts =
+            || request.spec.uses_texts() && self.locks().is_some_and(LockSet::covers_all);
+        (self.bars(request) || meets_texts()) && self.is_patient(context)
     }
 
     /// Bytes of the results that it keeps for the coordinator.

@@ -132,7 +132,7 @@ impl Submissions {
 fn foretell_fresh(answers: &mut Answers, write: Forwarded) -> bool {
     let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
     if is_fresh {
-        answers.record(write.node, write.sequence, &[]);
+        answers.record(write.node, write.sequence, &[], <_>::default());
     }
     is_fresh
 }

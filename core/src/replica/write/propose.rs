@@ -14,6 +14,7 @@ use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
 use crate::event::{Event, MoveStep};
 use crate::ids::{Index, Keyspace, PartitionId};
+use crate::message::Manner;
 use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::apply::script_caches::Retention;
@@ -62,7 +63,7 @@ pub(crate) struct Batch {
 struct BatchWaiter {
     origin: Origin,
     proto: Proto,
-    /// See [`Request::local`].
+    /// See [`Manner::Local`].
     local: bool,
 }
 
@@ -261,7 +262,7 @@ impl Replica {
         }
         self.put_write(request, context);
         self.note_write(request, context);
-        let local = request.local && self.may_answer_early(request);
+        let local = request.manner == Manner::Local && self.may_answer_early(request);
         self.base.batch.waiters.push(BatchWaiter { origin, proto, local });
     }
 
@@ -379,16 +380,22 @@ impl Replica {
         self.propose_whole(context);
     }
 
-    /// Before the first WATCH reads its keys, lets the log begin to trace removals. So partitions
-    /// without WATCH pay nothing for that. The entry is synced: a watch may outlive a power cut.
+    /// Before the first WATCH or dated read, lets the log begin to trace removals. So other
+    /// partitions pay nothing for that. The entry is synced: a watch may outlive a power cut.
     #[inline]
-    pub(in crate::replica) fn prepare_watch(&mut self, spec: &Spec, context: &mut Context<'_>) {
-        if spec.id != WATCH || self.base.store.traces_removals() {
+    pub(in crate::replica) fn prepare_tracing(
+        &mut self,
+        read: &Request<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let is_dated = read.manner == Manner::Dated && !read.spec.keys.is_empty();
+        if read.spec.id != WATCH && !is_dated || self.base.store.traces_removals() {
             return;
         }
         cold_path();
-        if self.base.accepts() {
-            // Until it is applied, further commands repeat it, which does no harm.
+        // Until it is applied, further watches repeat it. A date is right without it.
+        let is_needed = !is_dated || self.touched.last_write_of_all() <= self.base.applied;
+        if self.base.accepts() && is_needed {
             self.propose_barrier(command::encode_trace_removals, context);
         }
     }

@@ -18,7 +18,7 @@ use crate::command::{self, Scope};
 use crate::context::{Caller, Context, Origin, Request, StoredRequest, writes};
 use crate::entry::{self, Kind};
 use crate::ids::{Index, PartitionId, Term};
-use crate::message::Fate;
+use crate::message::{Fate, Manner};
 use crate::raft::Log;
 use crate::replica::base::Base;
 use crate::replica::forwarding::{NO_LEADER, OVERTAKEN};
@@ -175,8 +175,15 @@ impl Recalled {
             };
             let args = buffer.compose(&mut bytes, &words);
             let Ok(spec) = command::resolve_sent(&args) else { unreachable!("it was resolved") };
-            let request =
-                Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+            let request = Request {
+                origin,
+                spec,
+                keyspace,
+                proto,
+                args,
+                forwarded: None,
+                manner: Manner::Usual,
+            };
             let original = self.originals.remove(&place);
             let mut write = original.unwrap_or_else(|| self.store(&request, context));
             write.since = since;

@@ -44,6 +44,8 @@ pub(crate) type Contents = driftless_search::Index<Sorted, Document>;
 pub(crate) struct SearchIndex {
     pub(crate) stored: Arc<StoredDefinition>,
     pub(crate) contents: Contents,
+    /// No later operation has changed a key that it covers.
+    pub(crate) changed: Version,
     progress: Progress,
 }
 

@@ -127,6 +127,7 @@ impl Store {
         let keys = self.len(INDEXED_KEYSPACE);
         for index in all.iter_mut().filter(|index| index.progress.may_resume(room, keys)) {
             index.progress = Progress::begin();
+            index.changed = self.changes.last();
         }
         self.watch_for(&all);
         self.indexes.all = all;
@@ -195,6 +196,10 @@ impl Store {
                 all.push(SearchIndex {
                     stored: Arc::new(stored),
                     contents,
+                    changed: self
+                        .changes
+                        .last()
+                        .max(self.indexes.catalog_version.unwrap_or_default()),
                     progress: Progress::begin_as(is_load),
                 });
             }
@@ -242,6 +247,7 @@ impl Store {
             note.turn_to(note.indexes_done + 1);
             return 0;
         }
+        index.changed = self.changes.last();
         let mut spent = 0;
         // A scan may have left the update of another key, which has to end first.
         if !note.has_begun && !contents.is_updating() {

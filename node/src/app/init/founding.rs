@@ -171,9 +171,6 @@ fn set_up_once(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
 /// rights, and gets only its passwords.
 pub(crate) fn set_up(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
     let is_new = !has_application_user(connection)?;
-    if plan.is_sharded() && is_new {
-        connection.ask(&["RING", "SET", "atomic-multi-key", "yes"])?;
-    }
     let passwords = plan.secrets.valid(Kind::ApplicationPassword).map(|it| format!(">{it}"));
     let passwords: Vec<_> = passwords.collect();
     let mut command = vec!["ACL", "SETUSER", APPLICATION_USER];

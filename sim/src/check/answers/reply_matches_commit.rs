@@ -266,8 +266,10 @@ impl ReplyMatchesCommit {
 
     /// Checks that each write has taken effect at most once, and a refused one never.
     pub(crate) fn at_end(&self, history: &History, found: &mut Violations) {
+        // A scenario may end before the participants have got their pieces.
+        let has_locks = self.locked.values().any(|locks| !locks.is_empty());
         for operation in history.operations() {
-            if write_token(operation).is_some_and(|token| self.is_decided(token)) {
+            if !has_locks && write_token(operation).is_some_and(|token| self.is_decided(token)) {
                 self.require_commit(operation, history, &operation.reply, found);
             }
             let effects = write_token(operation).and_then(|token| self.effects.get(&token));

@@ -153,7 +153,7 @@ fn cost_of_job(arguments: &Across, cluster: &Cluster) -> Result<f64, Failure> {
 pub(crate) fn ordered_pipelines(arguments: &Across) -> Result<(), Failure> {
     let cluster = &arguments.start(SEVERAL);
     println!("{} clients, pipelines of {DEPTH}, commands per second", arguments.clients);
-    let table = Table::new(&["command", "partitions", "by default", "   ordered"], 6);
+    let table = Table::new(&["command", "partitions", " unordered", "by default"], 6);
     for (name, tag, partitions) in [("SET", "{a}", "1"), ("SET", "", "16"), ("GET", "", "16")] {
         let request = |connection: &mut Connection, count: usize| {
             let mut pipeline = pipe();

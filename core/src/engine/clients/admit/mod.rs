@@ -20,15 +20,12 @@ mod returning;
 
 use core::hint::cold_path;
 
-use crate::command::connection::Settings;
 use crate::command::spec::flag;
 use crate::command::{Counting, Scope, Spec};
 use crate::context::Context;
 use crate::engine::clients::multi;
 use crate::engine::clients::reshard::Resharding;
-use crate::engine::clients::route::guards;
 use crate::engine::clients::route::router;
-use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::Users;
 use crate::engine::clients::{kind_of, scripts};
@@ -43,7 +40,7 @@ use founding::Founding;
 use full::RoomCheck;
 use loading::IndexLoads;
 use migration::OtherWriters;
-use order::Order;
+pub(super) use order::Way;
 use raising::Raising;
 pub(super) use refusal::{Bar, refuse, refuse_unresolved};
 use removal::Removals;
@@ -90,8 +87,8 @@ pub(super) struct Offered<'a> {
     pub(super) queues: bool,
     /// Whether its client tracks keys.
     pub(super) tracks: bool,
-    /// Whether an earlier command of its client may be handed back.
-    pub(super) is_guarded: bool,
+    /// How it keeps the order of its connection, unless a single partition sees to that.
+    pub(super) way: Option<Way>,
     /// Whether its client has subscribed in RESP2, and may not use it.
     disturbs_messages: bool,
 }
@@ -110,7 +107,7 @@ impl<'a> Offered<'a> {
         client: ClientId,
         (mut spec, args): (&'static Spec, &'a Args<'a>),
         counting: Counting,
-        Client { connection, keeping, .. }: &Client,
+        Client { connection, .. }: &Client,
         context: &Context<'_>,
     ) -> Self {
         let keyspace = connection.keyspace;
@@ -130,7 +127,7 @@ impl<'a> Offered<'a> {
             watched: connection.transaction.as_ref().and_then(|own| own.partition),
             queues: connection.queues(spec),
             tracks: connection.tracking.is_some(),
-            is_guarded: keeping.is_open(),
+            way: None,
             disturbs_messages: connection.bars_subscriber(spec),
         }
     }
@@ -156,7 +153,7 @@ impl<'a> Offered<'a> {
 }
 
 /// The checks that have a state, and no other job.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(in crate::engine) struct Checks {
     pub(super) catching_up: CatchingUp,
     founding: Founding,
@@ -166,7 +163,6 @@ pub(in crate::engine) struct Checks {
     pub(in crate::engine) raising: Raising,
     room: RoomCheck,
     removals: Removals,
-    order: Order,
 }
 
 /// The other parts of the engine that have a say.
@@ -175,30 +171,15 @@ pub(super) struct Judges<'a> {
     pub(super) users: &'a Users,
     pub(super) resharding: &'a mut Resharding,
     pub(super) tracking: &'a mut Tracking,
-    pub(super) scripts: &'a Scripts,
 }
 
 impl Checks {
-    pub(super) fn new(settings: &Settings) -> Self {
-        Self {
-            catching_up: CatchingUp::default(),
-            founding: Founding::default(),
-            returning: Returning::default(),
-            index_loads: IndexLoads::default(),
-            other_writers: OtherWriters::default(),
-            raising: Raising::default(),
-            room: RoomCheck::default(),
-            removals: Removals::default(),
-            order: Order::new(settings),
-        }
-    }
-
     /// Whether a command runs, waits or is refused. The first check that stops it decides.
     #[inline(always)]
     pub(super) fn admit(
         &mut self,
         command: &Offered<'_>,
-        Judges { users, resharding, tracking, scripts }: Judges<'_>,
+        Judges { users, resharding, tracking }: Judges<'_>,
         partitions: &Partitions,
         context: &mut Context<'_>,
     ) -> Verdict {
@@ -215,20 +196,15 @@ impl Checks {
         self.room.check(command, partitions, context)?;
         if command.queues {
             // Its EXEC passes the others.
+            order::check(command, context)?;
             return large::check(command, context);
         }
         resharding.check(command, context)?;
         self.removals.check(command, context)?;
-        guards::check(command, scripts, context)?;
-        self.order.check(command, context)?;
+        order::check(command, context)?;
         router::check_queues(command, partitions, context)?;
         tracking.check(command, context)?;
         large::check(command, context)
-    }
-
-    /// The settings have changed.
-    pub(super) fn configure(&mut self, settings: &Settings) {
-        self.order = Order::new(settings);
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {

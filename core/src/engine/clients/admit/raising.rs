@@ -18,11 +18,13 @@ use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::event::{Event, Rise};
 use crate::eventual::is_founded;
 use crate::ids::{ClientId, NodeId, PartitionId};
+use crate::resp::Args;
 use crate::resp::Reply;
 use crate::ring::{Change, Level};
 use crate::time::Instant;
 
 const SETUSER: CommandId = CommandId::named("acl|setuser");
+const RING_SET: CommandId = CommandId::named("ring|set");
 const UPGRADE: CommandId = CommandId::named("ring|upgrade");
 
 const RING_STUCK: &str =
@@ -88,6 +90,7 @@ impl Raising {
         let needed = match spec.id {
             UPGRADE => return self.upgrade(client, context),
             SETUSER => command::access::level_of_rules(args),
+            RING_SET if splits_multi_key(args) => Level::RELEASE_0_8,
             _ => spec.level,
         };
         if needed > level { Err(Stop::Refuse(Bar::Level(Obstacle::NotUpgraded))) } else { Ok(()) }
@@ -145,4 +148,11 @@ fn obstacle(context: &Context<'_>) -> Option<Obstacle> {
         None => Some(Obstacle::Silent(node)),
         Some(spoken) => (spoken < Level::SPOKEN).then_some(Obstacle::TooOld { node, spoken }),
     })
+}
+
+/// Whether a `RING SET` turns `atomic-multi-key` off.
+fn splits_multi_key(args: &Args<'_>) -> bool {
+    let is =
+        |at, word: &str| args.get(at).is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes()));
+    is(2, "atomic-multi-key") && (is(3, "no") || is(3, "off"))
 }

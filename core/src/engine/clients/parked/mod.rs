@@ -11,7 +11,6 @@ pub(super) mod exec;
 mod former_writers;
 pub(super) mod login;
 mod password_rules;
-mod pipelined;
 pub(super) mod questions;
 mod ranges;
 mod saves;
@@ -20,6 +19,8 @@ mod searches;
 pub(super) mod spanning;
 pub(super) mod wait;
 
+use alloc::borrow::Cow;
+
 use crate::command::connection::Refusals;
 use crate::command::{self, Collected};
 use crate::context::Context;
@@ -27,6 +28,7 @@ use crate::engine::clients::Asked;
 use crate::engine::clients::backup::Backups;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
+use crate::engine::clients::scripts::enveloped;
 use crate::engine::clients::users::Users;
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
@@ -69,37 +71,39 @@ pub(super) struct Parts<'a> {
 }
 
 impl ParkedCommands {
-    /// Resumes a command whose reply was caught, and gives that to its owner.
-    pub(super) fn take_reply(
+    /// Resumes a command whose reply was caught, and gives that to its owner. Returns the reply to a
+    /// unit of a pipeline.
+    pub(super) fn take_reply<'r>(
         &mut self,
         ticket: Ticket,
-        reply: &[u8],
+        reply: &'r [u8],
         parts: Parts<'_>,
         refusals: &mut Refusals,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) {
+    ) -> Option<Cow<'r, [u8]>> {
         let reason = context.sessions.parked(ticket.client).expect("only then is a reply caught");
         context.sessions.resume(ticket, reason);
         match reason {
             Parked::Users => self.logins.take_change(ticket, reply, context),
             Parked::Watch => exec::take_watched(ticket, reply, context),
             Parked::Exec => exec::take_applied(ticket, reply, context),
-            Parked::Across => self.submitter.take(ticket, reply, parts.router, partitions, context),
+            Parked::Across => {
+                return self.submitter.take(ticket, reply, parts.router, partitions, context);
+            }
+            Parked::Pipeline => return Some(reply.into()),
             Parked::Stage => self.spans.take(ticket, reply, parts.router, partitions, context),
             Parked::Scan => self.scans.take(ticket.client, reply, parts, partitions, context),
             Parked::Range => self.ranges.take(ticket.client, reply, context),
             Parked::Search => {
-                let dropped =
-                    self.searches.take(ticket.client, reply, parts.users, refusals, context);
-                if let Some(command) = dropped {
-                    let mut buffer = ArgsBuffer::default();
-                    self.change_indexes(
-                        &command.asked(&mut buffer),
-                        parts.router,
-                        partitions,
-                        context,
-                    );
+                let rest =
+                    self.searches.take(ticket.client, reply, parts.users, refusals, context)?;
+                let mut buffer = ArgsBuffer::default();
+                let asked = &rest.asked(&mut buffer);
+                if asked.spec.changes_indexes() {
+                    self.change_indexes(asked, parts.router, partitions, context);
+                } else {
+                    self.submitter.submit(asked, enveloped(asked, parts.users, context), context);
                 }
             }
             Parked::Element
@@ -111,6 +115,7 @@ impl ParkedCommands {
             | Parked::Tracking
             | Parked::Census => unreachable!("{reason:?} catches no reply"),
         }
+        None
     }
 
     /// Lets all partitions apply FT.CREATE or FT.DROPINDEX, as one transaction if they are several.
@@ -154,6 +159,7 @@ impl ParkedCommands {
             | Parked::Census
             | Parked::Watch
             | Parked::Exec
+            | Parked::Pipeline
             | Parked::Scan
             | Parked::Stage => unreachable!("{reason:?} has begun at once"),
         }
@@ -197,6 +203,7 @@ impl ParkedCommands {
             // Their state ends with the session, or their owner looks after all its clients.
             Parked::Watch
             | Parked::Exec
+            | Parked::Pipeline
             | Parked::Users
             | Parked::Replicas
             | Parked::Backup

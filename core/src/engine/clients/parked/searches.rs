@@ -5,6 +5,9 @@
 //!
 //! **Invariant: all rounds of a reply ask one partitioning.** A command rests while a resharding
 //! switches, and then begins again.
+//!
+//! **Invariant: the hits of all partitions held at one moment.** The round that ranks them is a
+//! pass with [`Horizons`]. If the index keeps changing, the query runs at the coordinator instead.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -12,16 +15,20 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
-use crate::command::{Inquiry, Merge, Question, SearchNext as Next, StepLimit, each_reply};
+use crate::command::{
+    Horizons, Inquiry, Merge, Question, SEARCH_REPLACED, SearchNext as Next, StepLimit,
+    dated_replies,
+};
 use crate::context::Context;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::{Router, refuses_copies};
 use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
-use crate::ids::ClientId;
-use crate::message::Agreed;
+use crate::ids::{ClientId, PartitionId};
+use crate::message::{Agreed, Manner};
 use crate::resp::{ArgsBuffer, Reply};
+use crate::ring::Level;
 use crate::session::{LOST, PARTIAL, Parked};
 use crate::store::INDEXED_KEYSPACE;
 use crate::time::{Instant, Span};
@@ -30,12 +37,11 @@ use crate::time::{Instant, Span};
 /// slow queries. It doubles.
 const FIRST_PAUSE: Span = Span::millis(1);
 const LONGEST_PAUSE: Span = Span::millis(64);
+/// A query goes to the coordinator after this many rankings with a conflict.
+const MOST_CONFLICTS: u32 = 4;
 /// The rounds that begin in one turn. Each step here may take a part of a turn.
 const ROUNDS_A_TURN: usize = 4;
 
-/// It lasts if a partition has lost the definition with its data. FT.CREATE adds it there.
-const REPLACED: &str =
-    "TRYAGAIN Not all partitions have this index. If this lasts, repeat its FT.CREATE";
 /// A client that has closed its socket looks like one that has only finished sending.
 const ABANDONED: &[u8] = b"-ERR The query is slow, and its client has closed its side\r\n";
 const MALFORMED: &[u8] = b"-ERR a partition has sent a malformed reply to a search\r\n";
@@ -46,6 +52,7 @@ pub(in crate::engine) struct Searches {
     open: BTreeMap<ClientId, Search>,
     /// Those that wait only for the time of their next round.
     unsent: BTreeSet<(Instant, ClientId)>,
+    horizons: Horizons,
 }
 
 #[derive(Debug)]
@@ -56,6 +63,11 @@ struct Search {
     is_restricted: bool,
     /// Whether a round is on its way.
     is_asking: bool,
+    /// The partitions that it asks, if their replies are dated.
+    dated: Vec<PartitionId>,
+    /// The horizons when it began.
+    horizons: Horizons,
+    conflicts: u32,
     /// Whether its client has closed its side behind further commands.
     waits_no_longer: bool,
     /// Whether DD may have deleted keys.
@@ -96,6 +108,9 @@ impl Searches {
             inquiry,
             is_restricted,
             is_asking: false,
+            dated: Vec::new(),
+            horizons: Horizons::default(),
+            conflicts: 0,
             waits_no_longer: false,
             has_deleted: false,
             paused_since: None,
@@ -131,14 +146,16 @@ impl Searches {
                 break;
             }
             let (_, client) = self.unsent.pop_first().expect("it was just seen");
-            self.open
-                .get_mut(&client)
-                .expect("an unsent one is open")
-                .ask(router, partitions, context);
+            self.open.get_mut(&client).expect("an unsent one is open").ask(
+                (router, &self.horizons),
+                partitions,
+                context,
+            );
         }
     }
 
-    /// Takes the replies to a round. Returns an FT.DROPINDEX that the partitions can apply now.
+    /// Takes the replies to a round. Returns an FT.DROPINDEX that the partitions can apply now, or
+    /// an FT.SEARCH for the coordinator.
     pub(super) fn take(
         &mut self,
         client: ClientId,
@@ -149,7 +166,8 @@ impl Searches {
     ) -> Option<StoredCommand> {
         let mut search = self.open.remove(&client).expect("it was parked here");
         let ticket = search.command.ticket;
-        let reply = match search.take(replies, users, context) {
+        let reply = match search.take(replies, (users, &mut self.horizons), context) {
+            Next::Round if search.conflicts == MOST_CONFLICTS => return Some(search.command),
             Next::Round => None,
             Next::Slow | Next::Busy if search.is_abandoned(context) => {
                 Some(search.failure(ABANDONED.to_vec()))
@@ -164,7 +182,7 @@ impl Searches {
                 None
             }
             Next::Building(building) => search.pause(context, |reply| building.put(reply)),
-            Next::Replaced => search.pause(context, |reply| reply.error(REPLACED)),
+            Next::Replaced => search.pause(context, |reply| reply.error(SEARCH_REPLACED)),
             Next::Denied => Some(search.failure(search.deny(refusals, context))),
             Next::Drop => return Some(search.command),
             Next::Reply(reply) => Some(reply),
@@ -203,7 +221,12 @@ impl Searches {
 
 impl Search {
     /// Sends the questions of the next round.
-    fn ask(&mut self, router: &Router, partitions: &mut Partitions, context: &mut Context<'_>) {
+    fn ask(
+        &mut self,
+        (router, horizons): (&Router, &Horizons),
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
         assert!(!self.is_asking, "a round begins after the last one has ended");
         self.is_asking = true;
         if self.inquiry.partitioning() != context.partitioning {
@@ -214,28 +237,53 @@ impl Search {
         let mut buffer = ArgsBuffer::default();
         let quick = StepLimit::quick(&context.config.limits, context.partitioning);
         let questions = self.inquiry.questions(&self.command.args(&mut buffer), quick);
+        // Only the coordinator of this level can run a query.
+        let is_dated = self.inquiry.is_ranking()
+            && context.ring.has_atomic_multi_key()
+            && context.ring.level() >= Level::RELEASE_0_8;
+        self.dated = questions.iter().filter(|_| is_dated).map(|it| it.partition).collect();
+        if is_dated && !self.inquiry.is_amid_round() {
+            self.horizons.clone_from(horizons);
+        }
+        let manner = if is_dated { Manner::Dated } else { Manner::Usual };
         let gather =
             context.sessions.split(ticket, Merge::Concat, proto, questions.len(), Vec::new());
         gather.expect("its client is connected").keep_apart(context.config.limits.result_bytes);
         for (part, Question { partition, spec, args }) in (0..).zip(questions) {
             let args = buffer.decode(&args).expect("it was encoded here");
-            let agreed = Agreed::default();
+            let agreed = Agreed { manner, ..Agreed::default() };
             let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
             router.ask(partition, &asked, part, &args, partitions, context);
         }
     }
 
-    fn take(&mut self, replies: &[u8], users: &Users, context: &Context<'_>) -> Next {
+    fn take(
+        &mut self,
+        replies: &[u8],
+        (users, horizons): (&Users, &mut Horizons),
+        context: &Context<'_>,
+    ) -> Next {
         assert!(core::mem::take(&mut self.is_asking), "only a round has replies");
         if self.inquiry.partitioning() != context.partitioning {
+            return Next::Round;
+        }
+        let (replies, dates): (Vec<_>, Vec<_>) = dated_replies(replies).into_iter().unzip();
+        let mut has_conflict = false;
+        for ((partition, date), reply) in self.dated.iter().zip(dates).zip(&replies) {
+            date.inspect(|date| horizons.note(*partition, *date));
+            let is_covered = date.is_some_and(|date| self.horizons.of(*partition).covers(date));
+            has_conflict |= !is_covered && Inquiry::has_hits(reply);
+        }
+        if has_conflict {
+            self.conflicts += 1;
+            self.inquiry.repeat_round();
             return Next::Round;
         }
         let mut buffer = ArgsBuffer::default();
         let asked = &self.command.asked(&mut buffer);
         let writes = self.inquiry.writes_keys();
         let may_use = |prefixes: &[&[u8]]| may_use(asked, prefixes, writes, users, context);
-        let next =
-            self.inquiry.take(&each_reply(replies).collect::<Vec<_>>(), &asked.args, may_use);
+        let next = self.inquiry.take(&replies, &asked.args, may_use);
         next.unwrap_or_else(|Malformed| Next::Failed(MALFORMED.to_vec()))
     }
 

@@ -19,7 +19,7 @@ use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::Args;
 use crate::ring::{Phase, Reshard, Ring};
-use crate::session::{Client, Sender};
+use crate::session::{Client, Sender, Sessions};
 use crate::time::{Instant, Span};
 
 use crate::engine::clients::reshard::Resharding;
@@ -42,10 +42,10 @@ pub(super) struct Pause {
 }
 
 impl Pause {
-    fn spares(&self, client: &Client, context: &Context<'_>) -> bool {
+    fn spares(&self, client: &Client, ring: &Ring, now: Instant) -> bool {
         let transaction = client.connection.transaction.as_ref();
-        context.now.mono < self.spares_until
-            && context.ring.pause() == Some(&self.reshard)
+        now < self.spares_until
+            && ring.pause() == Some(&self.reshard)
             && transaction.is_some_and(|it| it.collected.watched() > 0 && !it.outdated)
     }
 
@@ -61,6 +61,19 @@ impl Resharding {
     #[inline]
     pub(in crate::engine) fn is_paused(&self, now: Instant) -> bool {
         self.pause.as_ref().is_some_and(|pause| now < pause.until)
+    }
+
+    /// Whether that holds for a client.
+    #[inline(always)]
+    pub(in crate::engine) fn rests(
+        &self,
+        client: ClientId,
+        (sessions, ring): (&Sessions, &Ring),
+        now: Instant,
+    ) -> bool {
+        let spares =
+            |pause: &Pause| sessions.client(client).is_some_and(|it| pause.spares(it, ring, now));
+        self.is_paused(now) && !self.pause.as_ref().is_some_and(spares)
     }
 
     /// A command waits while the partitions are replaced, unless its keys are eventual.
@@ -84,11 +97,7 @@ impl Resharding {
         if self.rerouting.holds(client, context.sessions) {
             return true;
         }
-        let spares = |pause: &Pause| {
-            context.sessions.client(client).is_some_and(|it| pause.spares(it, context))
-        };
-        self.is_paused(context.now.mono)
-            && !self.pause.as_ref().is_some_and(spares)
+        self.rests(client, (context.sessions, context.ring), context.now.mono)
             && match spec.scope {
                 Scope::Connection => names_shared_setting(spec, args),
                 scope => scope != Scope::WriteRing,
@@ -137,7 +146,11 @@ impl Clients {
         let pausing = context.ring.pause().is_some_and(|reshard| reshard.phase == Phase::Pausing);
         let pause = self.resharding.pause.as_mut().filter(|pause| pausing && !pause.reported);
         let Some(pause) = pause.filter(|pause| pause.uncounted == 0) else { return false };
-        if context.sessions.iter().any(|(_, client)| pause.spares(client, context)) {
+        if context
+            .sessions
+            .iter()
+            .any(|(_, client)| pause.spares(client, context.ring, context.now.mono))
+        {
             self.resharding.due = Some(pause.spares_until);
             return false;
         }
@@ -149,7 +162,7 @@ impl Clients {
         let resting = self.parked.blocked_commands()
             + self.parked.ranges.resting()
             + self.parked.searches.resting()
-            + self.parked.submitter.resting();
+            + context.sessions.iter().map(|(_, client)| client.order.resting()).sum::<usize>();
         pause.reported = open <= resting && !self.parked.blocked.is_taking();
         pause.reported
     }

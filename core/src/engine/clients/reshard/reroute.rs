@@ -1,7 +1,7 @@
 //! Sends commands to the new partitions that were on their way to the old ones at the switch.
 //!
-//! A command that one new partition can take goes there at once. Any other is handed back to the
-//! engine of its client, which begins it anew, and so are the later ones of that client.
+//! The first command of a client goes there at once, if one new partition can take it. Any other is
+//! handed back to the engine of its client, which begins it anew after the earlier replies.
 //!
 //! **Invariant: a client with such commands sends no other until they are answered.**
 
@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 
 use crate::command::{self, Collected, Scope};
 use crate::context::{Context, Origin, Request};
-use crate::engine::clients::route::guards;
 use crate::engine::clients::route::router::{Router, partition_of};
 use crate::engine::clients::{Asked, WATCH};
 use crate::engine::partitions::Partitions;
@@ -87,7 +86,7 @@ fn send_again(
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) -> bool {
-    let Some(Undone { form, is_behind }) = context.sessions.undone(asked.ticket) else {
+    let Some(Undone { form, is_next, is_behind }) = context.sessions.undone(asked.ticket) else {
         return false;
     };
     if asked.spec.id == WATCH {
@@ -95,7 +94,8 @@ fn send_again(
         context.answer(old, Origin::Client(asked.ticket), asked.proto, |reply| reply.array(0));
         return true;
     }
-    let home = new_home(asked, context.partitioning).filter(|_| !is_behind);
+    let may_leave = !is_behind && (is_next || form != Form::Whole);
+    let home = new_home(asked, context.partitioning).filter(|_| may_leave);
     let is_split = matches!(asked.spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
     match (form, home) {
         (Form::Kept, _) => context.sessions.hand_back(asked.ticket),
@@ -103,7 +103,7 @@ fn send_again(
             router.ask(home, asked, asked.ticket.part, &asked.args, partitions, context);
         }
         (Form::Whole, None) if let Some(words) = words_of_client(asked) => {
-            guards::keep(asked, words, Route::to(old), context);
+            asked.keep(words, Route::to(old), context.sessions);
             context.sessions.hand_back(asked.ticket);
         }
         (Form::Part, None) if is_split && !is_behind => divide(asked, router, partitions, context),
@@ -129,7 +129,7 @@ fn new_home(asked: &Asked<'_>, partitioning: &Partitioning) -> Option<PartitionI
 fn words_of_client(&Asked { spec, ref args, .. }: &Asked<'_>) -> Option<Words> {
     match spec.scope {
         Scope::Exec => Some(Words::Transaction(Collected::reopen(args))),
-        _ if spec.runs_script() => Some(guards::words_of(&args.part(0, args.len() - 1)?)),
+        _ if spec.runs_script() => Some(Words::Command(args.part(0, args.len() - 1)?.encoded())),
         _ if spec.manages_scripts() => None,
         Scope::Read
         | Scope::Write
@@ -137,7 +137,7 @@ fn words_of_client(&Asked { spec, ref args, .. }: &Asked<'_>) -> Option<Words> {
         | Scope::SplitWrite(_)
         | Scope::EveryRead(_)
         | Scope::EveryWrite(_)
-        | Scope::Publish => Some(guards::words_of(args)),
+        | Scope::Publish => Some(Words::Command(args.encoded())),
         _ => None,
     }
 }

@@ -10,9 +10,10 @@ use crate::command::{self, Scope};
 use crate::context::{Context, always_answers_ok};
 use crate::engine::clients::parked::across;
 use crate::engine::clients::parked::wait::silent_voter;
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::{Asked, Clients, multi};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
+use crate::message::Manner;
 use crate::ring::Ack;
 
 impl Clients {
@@ -20,13 +21,14 @@ impl Clients {
     #[cold]
     pub(in crate::engine::clients) fn start_at_level(
         &mut self,
-        level: Ack,
+        (level, gathers): (Ack, bool),
         mut asked: Asked<'_>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
         if level == Ack::Local && always_answers_ok(asked.spec, &asked.args) {
-            asked.agreed.local = true;
+            asked.agreed.manner = Manner::Local;
+            multi::client(asked.ticket, context).forget_open_writes();
         } else if level == Ack::All {
             let written = written_by(&asked, context);
             if let Some(node) = written.iter().find_map(|id| silent_voter(*id, context)) {
@@ -36,7 +38,7 @@ impl Clients {
             asked.ticket = context.sessions.step_back(before);
             self.parked.waits.await_all(before, &written, context);
         }
-        self.start(&asked, partitions, context);
+        self.start_in_turn(&asked, gathers, partitions, context);
     }
 }
 

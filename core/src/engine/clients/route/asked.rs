@@ -6,6 +6,7 @@ use crate::command::{self, Spec};
 use crate::ids::{Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::session::{Kept, Route, Sessions, Words};
 
 /// A command that may run.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +22,17 @@ pub(in crate::engine) struct Asked<'a> {
 }
 
 impl<'a> Asked<'a> {
+    /// Keeps it before it is sent, so that it can be sent again.
+    pub(in crate::engine::clients) fn keep(
+        &self,
+        words: Words,
+        route: Route,
+        sessions: &mut Sessions,
+    ) {
+        let Self { spec, keyspace, proto, agreed, ticket, .. } = *self;
+        sessions.keep(ticket, Kept { spec, keyspace, proto, agreed, words, route });
+    }
+
     /// A command that the engine has made up, in the first keyspace.
     pub(in crate::engine::clients) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
         let spec = command::resolve_sent(&args).expect("engines know it");

@@ -4,7 +4,7 @@
 //! * `asked`: a command that has its place among the replies.
 //! * `cluster_mode`: redirections, and reads from replicas.
 //! * `ack`: writes with another ack level than `majority`.
-//! * `guards`: commands that a partition may hand back.
+//! * `pipelines`: sends the commands of a connection in their order, across partitions.
 //! * `queries`: the questions of this engine to leaders.
 //! * `departed`: withdraws the reads of clients that have left.
 //! * `change_ring`: the commands that change the ring.
@@ -14,6 +14,6 @@ pub(super) mod asked;
 mod change_ring;
 pub(super) mod cluster_mode;
 pub(in crate::engine) mod departed;
-pub(super) mod guards;
+mod pipelines;
 mod queries;
 pub(super) mod router;

@@ -375,7 +375,7 @@ impl Router {
                 proto,
                 args,
                 forwarded: None,
-                local: agreed.local,
+                manner: agreed.manner,
             };
             return self.dispatch(id, &request, agreed, partitions, context);
         }

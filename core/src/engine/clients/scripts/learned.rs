@@ -1,13 +1,12 @@
-//! What an engine has learned from the texts and runs of scripts. It only saves attempts and waits.
+//! What an engine has learned from the runs of scripts. It only saves attempts and waits.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::command::{self, Spec};
+use crate::command::Spec;
 use crate::context::Context;
 use crate::engine::clients::scripts::MOST_REMEMBERED;
-use crate::engine::partitions::Partitions;
 use crate::ids::Keyspace;
 use crate::resp::Args;
 use crate::time::{Instant, Span};
@@ -24,8 +23,6 @@ pub(in crate::engine::clients) struct Learned {
     writers: BTreeSet<Name>,
     /// When scripts have left their partitions, by whether their keys were placed together.
     roamers: BTreeMap<(Name, bool), Instant>,
-    /// Whether scripts use only their declared keys.
-    confined: BTreeMap<Name, bool>,
 }
 
 impl Learned {
@@ -48,30 +45,6 @@ impl Learned {
     ) -> bool {
         let last = (!self.roamers.is_empty()).then(|| self.roamers.get(&kind_of(call, context)));
         last.flatten().is_some_and(|at| context.now.mono.since(*at) < ROAMS_FOR)
-    }
-
-    /// Whether it certainly stays there.
-    pub(in crate::engine::clients) fn is_confined(
-        &mut self,
-        spec: &Spec,
-        args: &Args<'_>,
-        partitions: &Partitions,
-        context: &Context<'_>,
-    ) -> bool {
-        // A function may have another text by the time that it runs.
-        if spec.name.starts_with("fcall") {
-            return false;
-        }
-        let name = xxh3_64(args.at(1));
-        if let Some(&known) = self.confined.get(&name) {
-            return known;
-        }
-        if self.confined.len() == MOST_REMEMBERED.within(&context.config.limits) {
-            self.confined.clear();
-        }
-        let store = partitions.with_keys(context.partitioning).next().map(|it| &it.base.store);
-        command::is_confined(spec, args, store)
-            .is_some_and(|found| *self.confined.entry(name).or_insert(found))
     }
 
     pub(in crate::engine::clients) fn note_roaming(

@@ -15,9 +15,7 @@ use crate::budget::Holder;
 use crate::command::{self, Collected, CommandId, Envelope, Guard, MOST_TEXT, Retry, Sha, Spec};
 use crate::config::Size;
 use crate::context::{Context, writes};
-use crate::engine::clients::admit::Offered;
 use crate::engine::clients::parked::across;
-use crate::engine::clients::route::guards;
 use crate::engine::clients::route::router::partition_of;
 use crate::engine::clients::scripts::learned::Learned;
 use crate::engine::clients::users::Users;
@@ -28,7 +26,7 @@ use crate::message::Agreed;
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
 use crate::room::Lack;
-use crate::session::{Client, Route, Sender};
+use crate::session::{Route, Sender, Words};
 use crate::time::{Instant, Span};
 
 const LOAD: CommandId = CommandId::named("script|load");
@@ -84,22 +82,6 @@ impl Hashed {
     }
 }
 
-impl Scripts {
-    /// The partition of a script's keys, if it goes there as a write.
-    pub(super) fn home_of_write(
-        &self,
-        &Offered { spec, args, keyspace, .. }: &Offered<'_>,
-        context: &Context<'_>,
-    ) -> Option<PartitionId> {
-        let home = partition_of(spec, args, keyspace, context.partitioning).ok()?;
-        home.or(context.partitioning.whole(keyspace)).filter(|_| {
-            writes(spec)
-                && self.learned.writes(args)
-                && !self.learned.roams((spec, keyspace, args), context)
-        })
-    }
-}
-
 impl Clients {
     /// Carries out EVAL or one of its relatives.
     pub(super) fn start_script(
@@ -131,23 +113,6 @@ impl Clients {
         let as_read = may_move || !writes(spec) || !learned.writes(args);
         let route = Route { as_read, may_move, ..Route::to(home.unwrap_or(first)) };
         self.send_script(asked, route, partitions, context);
-    }
-
-    /// Whether a command is a script for the coordinator that can join the one before it.
-    #[cold]
-    pub(super) fn joins_submission(
-        &self,
-        (id, client): (ClientId, &Client),
-        args: &Args<'_>,
-        context: &Context<'_>,
-    ) -> bool {
-        let keyspace = client.connection.keyspace;
-        command::resolve(args).is_ok_and(|spec| {
-            self.parked.submitter.takes_behind((id, client), (spec, args), context)
-                && may_leave(id, context)
-                && (partition_of(spec, args, keyspace, context.partitioning).is_err()
-                    || self.scripts.learned.roams((spec, keyspace, args), context))
-        })
     }
 
     /// Sends a script again that was handed back.
@@ -195,7 +160,7 @@ impl Clients {
     fn send_script(
         &mut self,
         asked: &Asked<'_>,
-        mut route: Route,
+        route: Route,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -206,14 +171,11 @@ impl Clients {
         let moves = asked.agreed.moves && spec.keys_in(args).next().is_some();
         let agreed = Agreed { stale: false, moves, ..asked.agreed };
         let is_trial = route.as_read && writes(spec);
-        let guard = self.guards.next((ticket.client, route), true, context);
+        let guard = may_leave(ticket.client, context).then(|| Guard::new(route.awaits_locks));
         let envelope =
             envelope(&self.users, (ticket.client, None), (route, guard), (sha, is_trial), context);
         if route.as_read || guard.is_some() {
-            route.may_leave = may_leave(ticket.client, context)
-                && (route.as_read
-                    || !self.scripts.learned.is_confined(spec, args, partitions, context));
-            guards::keep(asked, guards::words_of(args), route, context);
+            asked.keep(Words::Command(args.encoded()), route, context.sessions);
         }
         let read_only = is_trial.then(|| [spec.name, "_ro"].concat());
         let mut words: Vec<&[u8]> = args.iter().chain([&envelope[..]]).collect();
@@ -234,11 +196,23 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        if asked.spec.id == FLUSH {
+        self.forget_flushed(asked.spec);
+        if across::crosses(asked, context) {
+            self.parked.submitter.submit(
+                asked,
+                Collected::of(asked.keyspace, &asked.args),
+                context,
+            );
+        } else {
+            self.router.route(asked, partitions, context);
+        }
+    }
+
+    fn forget_flushed(&mut self, spec: &Spec) {
+        if spec.id == FLUSH {
             self.scripts.learned = Learned::default();
             self.scripts.spread.clear();
         }
-        self.router.route(asked, partitions, context);
     }
 
     /// Gives the scripts of a transaction their envelopes. It has no `home` if it spans partitions.
@@ -275,6 +249,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        self.forget_flushed(spec);
         if spec.id == LOAD {
             self.spread(args.at(2), partitions, context);
         } else {
@@ -284,7 +259,7 @@ impl Clients {
 
     /// The SHA-1 of the text of a command, if it has one. Clients expect EVALSHA to work after
     /// EVAL, with any keys.
-    fn spread_text(
+    pub(super) fn spread_text(
         &mut self,
         spec: &Spec,
         args: &Args<'_>,
@@ -347,6 +322,15 @@ impl Clients {
     }
 }
 
+/// A query as a transaction. Its envelope has the rights of its user.
+pub(super) fn enveloped(query: &Asked<'_>, users: &Users, context: &Context<'_>) -> Collected {
+    let mut alone = Collected::of(query.keyspace, &query.args);
+    let route = (Route::to(context.partitioning.first()), None);
+    let sender = (query.ticket.client, None);
+    alone.add_envelopes(|_, _, _| envelope(users, sender, route, (None, false), context));
+    alone
+}
+
 /// The last argument of a script: all that its run depends on besides its keys. In a transaction,
 /// it has a `place` among the commands on keys.
 fn envelope(
@@ -368,7 +352,7 @@ fn envelope(
         may_move,
         is_full: is_full(partition, client, context),
         guard,
-        may_leave: guard.is_some() && may_leave(client, context),
+        may_leave: guard.is_some(),
         returns_messages: queued.is_some_and(|(it, _)| it.publishes),
         level: ring.level(),
         steps: config.limits.script_steps,
@@ -384,7 +368,7 @@ fn envelope(
 
 /// Whether the scripts of a client may use undeclared keys of other partitions.
 pub(super) fn may_leave(client: ClientId, context: &Context<'_>) -> bool {
-    guards::may_be_needed(context.ring) && across::is_offered(context.sessions.client(client))
+    context.partitioning.partitions() > 1 && across::is_offered(context.sessions.client(client))
 }
 
 /// Whether a node that has to hold the writes of a client to a partition has no room for more.

@@ -354,7 +354,6 @@ impl Clients {
     ) {
         self.settings.apply(changes);
         self.idle = Idle::new(&self.settings, context.now.mono);
-        self.checks.configure(&self.settings);
         self.delays.configure(&self.settings, context);
     }
 

@@ -12,6 +12,7 @@ use super::Scripts;
 use crate::command::{self, CommandId, NOT_BUSY, Outcome, Queued, Reading, ScriptRead, UNKILLABLE};
 use crate::context::read_queue::{awaits_room, push_script, room_for_reply};
 use crate::context::{Context, Request};
+use crate::message::Manner;
 use crate::replica::Replica;
 use crate::replica::read::reads::WaitingRead;
 use crate::resp::{ArgsBuffer, Bounded, Reply};
@@ -126,7 +127,7 @@ impl Replica {
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&read.args).expect("it was encoded here");
         let request =
-            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+            Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual };
         let limits = &context.config.limits;
         // The result may have grown since the last run. It waits again only if it has doubled.
         let reserved = room.map_or(0, |bytes| limits.result_bytes.min(2 * bytes));

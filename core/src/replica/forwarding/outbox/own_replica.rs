@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::PartitionId;
-use crate::message::{Answer, Fate, Sequence};
+use crate::message::{Answer, Fate, Manner, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::{Outbox, moves_element, pauses_writes};
 use crate::resp::ArgsBuffer;
@@ -131,7 +131,7 @@ impl Outbox {
         let request = Request { forwarded, ..item.request(buffer) };
         if item.number.is_some() {
             // `finish_write` finds the client by the number, once the write is applied.
-            let request = Request { origin: Origin::None, local: false, ..request };
+            let request = Request { origin: Origin::None, manner: Manner::Usual, ..request };
             replica.accept_write(&request, context);
             return;
         }
@@ -140,7 +140,7 @@ impl Outbox {
         } else {
             let place = replica.reads.len();
             replica.accept_read(&request, context);
-            if item.precedes_write && replica.reads.leave_open(place, (id, self.attempt)) {
+            if item.before.is_some() && replica.reads.leave_open(place, (id, self.attempt)) {
                 // The election may have taken most of its patience, but now it has a leader.
                 self.patient_until = context.now.mono.plus(context.config.timing.patience);
                 return;

@@ -3,7 +3,7 @@
 use super::Outbox;
 use crate::context::{Context, Probes, Unanswered};
 use crate::ids::{Keyspace, NodeId, PartitionId, Term};
-use crate::message::Forward;
+use crate::message::{Forward, Manner};
 use crate::resp::Proto;
 
 impl Outbox {
@@ -29,7 +29,7 @@ impl Outbox {
             place: Probes::BEYOND,
             id: Probes::BEYOND,
             write: None,
-            local: false,
+            manner: Manner::Usual,
             proto: Proto::Resp2,
             keyspace: Keyspace(0),
             args: &args,

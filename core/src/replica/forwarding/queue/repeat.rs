@@ -2,15 +2,15 @@
 //!
 //! A write always can, because it has a number. A message cannot, if a leader may have published
 //! it. A read can, unless it would see a newer state than a later read of its client has seen. It
-//! names the next write of that client, which it must not see.
+//! names the next write of that client, and must see no change from that write on.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::context::{Caller, Written};
-use crate::replica::forwarding::queue::{Item, Queue};
+use crate::context::Caller;
+use crate::replica::forwarding::queue::Queue;
 use crate::replica::read::read_order::{self, LatestReads, PASSED};
-use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::resp::Proto;
 
 /// The answer to a message that cannot be repeated, because subscribers may have it.
 pub(super) const PERHAPS_PUBLISHED: &str =
@@ -27,19 +27,10 @@ pub(crate) struct Resend {
 /// What clients have sent after some command, collected from the end of the queue backwards.
 #[derive(Default)]
 struct LaterCommands {
-    /// The keys of the numbered writes, and the first such write of each client.
-    written: Written,
+    /// The first numbered write of each client.
     next_writes: BTreeMap<Caller, u64>,
     /// The reads that have their answers.
     answered: LatestReads,
-}
-
-impl LaterCommands {
-    fn add_write(&mut self, client: Caller, number: u64, item: &Item, args: &Args<'_>) {
-        self.written.add(client, item.spec, args);
-        self.written.add_consulted(client, item.spec, args);
-        self.next_writes.insert(client, number);
-    }
 }
 
 impl Queue {
@@ -64,7 +55,6 @@ impl Queue {
         if !self.rewound {
             return Some(refused);
         }
-        let mut buffer = ArgsBuffer::default();
         let mut later = LaterCommands::default();
         let mut is_awaited = false;
         let mut unsent = self.items.range((self.reached - self.first) as usize..).rev();
@@ -73,20 +63,17 @@ impl Queue {
         for id in (self.next..self.reached).rev() {
             let item = &mut self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
-            let args = buffer.decode(&item.args).expect("it was encoded here");
             let mut error = None;
             if let Some(number) = item.number {
-                later.add_write(client, number, item, &args);
+                later.next_writes.insert(client, number);
             } else if item.may_be_published() {
                 error = Some(PERHAPS_PUBLISHED);
             } else if item.is_answered {
                 later.answered.add(item.origin, item.spec);
             } else if !item.done && read_order::reader(item.origin, item.spec).is_some() {
-                // The read must not see a later write of its key, so it names the next write.
-                let is_written = later.written.by(client, item.spec, &args);
-                item.before = is_written.then(|| later.next_writes[&client]);
-                item.precedes_write = later.next_writes.contains_key(&client);
-                is_awaited |= is_written && item.attempt != 0;
+                // The read must take effect before the next write, so it names that.
+                item.before = later.next_writes.get(&client).copied();
+                is_awaited |= item.before.is_some() && item.attempt != 0;
                 if later.answered.has_later(item.origin, item.spec) {
                     // A later read has its answer, and this attempt may show a newer state. Only
                     // the reply to an earlier attempt can help, if the same node still sends it.

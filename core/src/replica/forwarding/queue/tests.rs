@@ -3,7 +3,7 @@
 use super::repeat::PERHAPS_PUBLISHED;
 use super::*;
 use crate::ids::ClientId;
-use crate::message::Ticket;
+use crate::message::{Manner, Ticket};
 
 const RESEND: Resend = Resend { attempt: 2, is_same: false };
 
@@ -17,7 +17,8 @@ fn push(queue: &mut Queue, words: &[&[u8]]) {
     let origin = Origin::Client(ticket);
     let keyspace = Keyspace(0);
     let proto = Proto::Resp2;
-    let request = Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+    let request =
+        Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual };
     queue.push(&request, Instant(9), &mut BufferPool::default());
 }
 

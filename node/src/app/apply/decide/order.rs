@@ -15,7 +15,6 @@ use crate::app::init::plan::Plan;
 use crate::app::init::secrets::Kind;
 
 const PARTITIONS: &str = "partitions";
-const ATOMIC: &str = "atomic-multi-key";
 
 /// The steps that make the machines match. There are none if they do.
 pub(in crate::app::apply) fn steps(
@@ -180,13 +179,9 @@ impl<'a> Order<'a> {
                 changes.push((name.as_str(), value.clone()));
             }
         }
-        if let Some(cluster) = cluster.filter(|it| it.partitions != self.plan.partitions) {
+        if cluster.is_some_and(|it| it.partitions != self.plan.partitions) {
             if !self.positions(false).is_empty() || !self.situation.leaving.is_empty() {
                 return Err("change `partitions` in a run of its own, while all nodes serve".into());
-            }
-            // As in a cluster that `init` has sharded, commands on several keys stay atomic.
-            if cluster.partitions == 1 && !self.plan.ring.0.contains_key(ATOMIC) {
-                changes.push((ATOMIC, "yes".to_owned()));
             }
             changes.push((PARTITIONS, self.plan.partitions.to_string()));
         }

@@ -1,4 +1,4 @@
-//! Judges the reply to a transaction across partitions, once its participants have logged their
+//! Judges the reply to a transaction across partitions, or to a command of a run, once its participants have logged their
 //! pieces.
 //!
 //! The model runs the commands of the client on the union of the locked keys. It begins at some
@@ -41,6 +41,8 @@ pub(super) struct Reply {
     pub(super) way: Way,
     /// From its request until it left the node.
     pub(super) span: [Moment; 2],
+    /// Whether its keys lie in several partitions. Otherwise only a batch can have given it.
+    pub(super) is_spread: bool,
     /// The start of its violation, and the end of that if no batch has run meanwhile.
     pub(super) complaint: [String; 2],
 }
@@ -67,7 +69,7 @@ impl Reply {
         let forms = vec![self.work.clone()];
         let mut search = Search { reply: self, got: &got, logs, forms, answers: Vec::new() };
         if batches.values().any(|batch| search.is_explained_by(batch))
-            || search.is_read_at_one_moment()
+            || self.is_spread && search.is_read_at_one_moment()
             || Excuse::LogNotFollowed.count_if(logs.values().any(|log| log.is_lost))
         {
             return Ok(());
@@ -182,7 +184,10 @@ impl Search<'_> {
     /// A state with the scripts on which all participants have agreed since their locks.
     fn without_keys(&self, batch: &[(PartitionId, &Finished)]) -> State {
         let mut state = State { database: Database::default(), ..batch[0].1.states[0].clone() };
-        if self.reply.work.requests.iter().any(|it| it.spec.runs_script()) {
+        if self.reply.work.requests.iter().any(|it| it.spec.runs_script() || it.spec.uses_texts()) {
+            for within in batch.iter().flat_map(|(_, it)| &it.states) {
+                state.texts = state.texts.common(&within.texts);
+            }
             for (log, since) in batch.iter().map(|(id, it)| (&self.logs[id], it.locks.since)) {
                 for (_, step) in &log.steps[log.steps_since(since)] {
                     state.texts = state.texts.common(&step.texts);
@@ -250,6 +255,7 @@ pub(super) fn run(
         union.database = part(&union.database, |place| site.home_of(place) != partition);
         add(&own.database, &mut union.database);
         union.is_unsure |= own.is_unsure;
+        union.texts = own.texts;
     }
     answers.swap_remove(0)
 }

@@ -1,7 +1,7 @@
 //! Whether the model has given an answer at some step while its client waited.
 //!
-//! A command on several partitions is atomic only within each. So each partition has to explain its
-//! own share of the answer.
+//! Where a command on several partitions need not be atomic, each partition has to explain its own
+//! share of the answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,38 +20,19 @@ use crate::check::model::database::{Answer, Bytes, Place};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 
-/// The earliest steps that explain a client's last command on each key, and its last read in each
-/// partition.
+/// The earliest step that explains a client's last command in each partition.
 #[derive(Debug, Default)]
-pub(super) struct Floors {
-    keys: BTreeMap<(PartitionId, Place), usize>,
-    reads: BTreeMap<PartitionId, usize>,
-}
+pub(super) struct Floors(BTreeMap<PartitionId, usize>);
 
 impl Floors {
-    /// The next commands on these keys or on all keys take effect at this step or later. After a
-    /// read, so do all reads.
-    pub(super) fn raise(&mut self, work: &Work, (home, step): (PartitionId, usize)) {
-        self.keys.extend(work.places().into_iter().map(|place| ((home, place), step)));
-        if only_reads(work) {
-            self.reads.insert(home, step);
-        }
+    /// The next commands take effect at this step or later.
+    pub(super) fn raise(&mut self, (home, step): (PartitionId, usize)) {
+        self.0.insert(home, step);
     }
 
-    fn of(&self, work: &Work, home: PartitionId) -> usize {
-        let keys = work.places().into_iter().filter_map(|place| self.keys.get(&(home, place)));
-        let read = self.reads.get(&home).filter(|_| only_reads(work));
-        let keyspace = work.requests[0].keyspace;
-        let reads_all = only_reads(work) && !work.is_transaction && work.places().is_empty();
-        let earlier = self.keys.iter().filter(|_| reads_all);
-        let earlier = earlier.filter(|((id, place), _)| *id == home && place.0 == keyspace);
-        keys.chain(read).chain(earlier.map(|it| it.1)).copied().max().unwrap_or(0)
+    fn of(&self, home: PartitionId) -> usize {
+        self.0.get(&home).copied().unwrap_or(0)
     }
-}
-
-/// Scripts have no flag that says whether they write.
-fn only_reads(work: &Work) -> bool {
-    !work.writes() && work.requests[0].spec.has(flag::READONLY)
 }
 
 /// The partition and the step that explain an answer, unless it is from several partitions.
@@ -72,6 +53,10 @@ pub(super) struct Judge<'a> {
     pub(super) way: Way,
     /// In cluster mode, a node may leave out the partitions that it does not lead.
     pub(super) in_cluster_mode: bool,
+    /// Whether changes of scripts and libraries are transactions.
+    pub(super) joins_texts: bool,
+    /// Whether MGET and its like see one moment.
+    pub(super) is_atomic: bool,
 }
 
 impl Judge<'_> {
@@ -89,6 +74,13 @@ impl Judge<'_> {
         let request = &work.requests[0];
         let is_alone = !work.is_transaction;
         if is_alone && Texts::concern(request) && homes.len() > 1 {
+            if self.joins_texts
+                && request.spec.name != "script|cache"
+                && matches!(request.spec.scope, Scope::EveryWrite(_))
+                && !matches!(got, Value::Error(_))
+            {
+                return Err("a reply from a transaction across partitions".into());
+            }
             // Partitions may apply the changes of two clients in different orders.
             Excuse::ScriptUnknown.count();
             return Ok(None);
@@ -98,7 +90,8 @@ impl Judge<'_> {
         }
         let has_choice =
             self.in_cluster_mode && request.spec.keys.is_empty() && !Texts::concern(request);
-        let is_whole = matches!(request.spec.scope, Scope::Read | Scope::Write);
+        let is_whole = matches!(request.spec.scope, Scope::Read | Scope::Write)
+            || self.is_atomic && matches!(request.spec.scope, Scope::SplitRead(_));
         if homes.len() > 1
             && is_whole
             && is_alone
@@ -164,8 +157,7 @@ impl Judge<'_> {
             return vec![(0, Answer::Any)];
         };
         let steps = log.steps_since(self.since);
-        let floor =
-            if log.replaced_at >= Some(steps.start) { 0 } else { self.floors.of(work, home) };
+        let floor = if log.replaced_at >= Some(steps.start) { 0 } else { self.floors.of(home) };
         let first = steps.start.max(floor);
         let mut answers = self.answers_from(log, first, work);
         let is_recent = |fork: &&Log| fork.steps.last().is_some_and(|(at, _)| *at >= self.since);
@@ -195,6 +187,8 @@ impl Judge<'_> {
         let steps = log.steps_since(self.since);
         let logged = log.answers.get(&work.fingerprint()).into_iter().flatten();
         let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
+        let shared = log.shared_answers.get(&work.fingerprint()).into_iter().flatten();
+        answers.extend(shared.filter(|(step, _)| *step >= first.max(steps.start + 1)).cloned());
         let spec = work.requests[0].spec;
         let mut waiting = self.begun_before_cutover(&work.requests[0]);
         if work.is_reading_transaction() && self.lies_in(home, work) {

@@ -79,6 +79,8 @@ pub(super) struct Log {
     pub(super) steps: Vec<(Moment, State)>,
     /// The step and the answer of each time that a write took effect.
     pub(super) answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
+    /// The same for each command of an EXEC that may be a stretch of a pipeline.
+    pub(super) shared_answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
     /// By step.
     pub(super) causes: BTreeMap<usize, Cause>,
     /// The batches of transactions across partitions that have had locks here.
@@ -123,6 +125,7 @@ impl Log {
             links: vec![Link { state: state.clone(), ..Link::default() }],
             steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
             answers: BTreeMap::new(),
+            shared_answers: BTreeMap::new(),
             causes: BTreeMap::new(),
             finished: Vec::new(),
             writes: Vec::new(),
@@ -493,11 +496,27 @@ impl Log {
                     return None;
                 }
                 let answer = self.record(at, (version, witness), (&work, &watched), state);
+                if guard.is_some() && work.is_transaction && watched.is_empty() {
+                    self.share_answers(&work, &answer);
+                }
                 return Some((work, answer));
             }
         }
         self.steps.extend(self.partitioning.map(|_| (at, state.clone())));
         None
+    }
+
+    /// The EXEC of the last step may have commands that their client has sent without MULTI.
+    fn share_answers(&mut self, work: &Work, answer: &Answer) {
+        let step = self.steps.len().saturating_sub(1);
+        for (place, request) in work.requests.iter().enumerate() {
+            let own = match answer {
+                Answer::Rows(rows, ..) => rows[0][place].clone(),
+                _ => Answer::Any,
+            };
+            let alone = Work::of(request.clone()).fingerprint();
+            self.shared_answers.entry(alone).or_default().push((step, own));
+        }
     }
 
     /// Whether a script of a write is handed back.

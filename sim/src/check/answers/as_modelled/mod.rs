@@ -4,7 +4,7 @@
 //! Schneider, *Implementing fault-tolerant services using the state machine approach* (1990),
 //! requires equal replicas. This checker requires right ones as well. The model carries out what
 //! each log commits. A write must get the answer that the model gave there, and a read that of some
-//! step while its client waited. A client's commands on a key take effect in order.
+//! step while its client waited. A client's commands in a partition take effect in order.
 //!
 //! It judges every client that has selected one of the `KEYSPACES`, in a scenario too. For
 //! `searches`, the model also has the definitions of indexes and some keys of keyspace 0.
@@ -49,6 +49,7 @@ use driftless_core::command::spec::flag;
 use driftless_core::command::{Scope, Spec};
 use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Value, decode};
+use driftless_core::ring::Level;
 use driftless_core::{Engine, Key, Keyspace, NodeId, PartitionId, Span, WallTime};
 
 use crate::check::model::connection::NOBODY;
@@ -138,6 +139,11 @@ pub(crate) struct AsModelled {
     drift_ppm: u64,
     may_be_full: bool,
     has_eventual: bool,
+    /// The last turn of an engine below the level of release 0.8, and whether any has had that level.
+    below_level_at: Option<Moment>,
+    has_risen: bool,
+    /// Whether `atomic-multi-key` has ever been off.
+    has_split: bool,
 }
 
 impl AsModelled {
@@ -160,6 +166,9 @@ impl AsModelled {
             drift_ppm: 1_000_000,
             may_be_full: true,
             has_eventual: false,
+            below_level_at: None,
+            has_risen: false,
+            has_split: false,
         }
     }
 
@@ -194,6 +203,12 @@ impl AsModelled {
     ) -> Result<(), Finding> {
         self.follow_ring(at, *engine.ring().partitioning());
         self.has_eventual |= !engine.ring().eventual_keyspaces().is_empty();
+        self.has_split |= !engine.ring().has_atomic_multi_key();
+        if engine.ring().level() >= Level::RELEASE_0_8 {
+            self.has_risen = true;
+        } else if engine.ring().epoch().0 > 0 {
+            self.below_level_at = Some(at);
+        }
         let flushes_cross = self.partitionings.iter().all(|it| it.0.partitions() > 1);
         let all = engine.partitions().filter(|_| is_thorough);
         for view in engine.finished().iter().copied().chain(all).filter_map(|id| engine.view(id)) {
@@ -226,6 +241,15 @@ impl AsModelled {
         self.judge_index_changes()?;
         let mut due = self.undecided.extract_if(.., |reply| reply.is_due(&self.logs));
         due.try_for_each(|reply| reply.judge(&self.logs)).map_err(|what| (NAME, what))
+    }
+
+    /// Whether all engines have had the level of release 0.8 since a moment. `None`: some may have.
+    fn has_level_since(&self, since: Moment) -> Option<bool> {
+        if self.has_risen {
+            (self.below_level_at < Some(since)).then_some(true)
+        } else {
+            Some(false)
+        }
     }
 
     /// New partitions take the keys of the old ones.
@@ -303,6 +327,7 @@ impl AsModelled {
         rows: &mut RowCounts,
     ) -> Result<(), Finding> {
         sent.spec.inspect(|spec| rows.answered(spec, answer));
+        let has_level = self.has_level_since(sent.at);
         let (Some(words), Some(session)) = (&sent.words, self.sessions.get_mut(&client)) else {
             return Ok(());
         };
@@ -316,6 +341,7 @@ impl AsModelled {
         self.aborts.extend(session.abort((at, client), sent, answer, &partitionings));
         session.must_cross = !reader.in_cluster_mode;
         session.has_eventual = self.has_eventual;
+        session.joins_texts = if reader.in_cluster_mode { Some(false) } else { has_level };
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =
@@ -341,16 +367,24 @@ impl AsModelled {
                 else {
                     return Ok(());
                 };
-                let may_roam = work.requests.iter().any(Request::may_roam);
-                if !may_roam
-                    && !session::spans(work.requests.iter().chain(&watched), &partitionings)
+                let is_spread = work.requests.iter().any(Request::may_roam)
+                    || session::spans(work.requests.iter().chain(&watched), &partitionings);
+                // Any other command may have been part of a run.
+                if !is_spread && (work.is_transaction || reader.in_cluster_mode)
                     || partitionings.iter().all(|it| it.partitions() == 1)
                 {
                     return Err(wrong(shown(), right));
                 }
                 let span = [sent.at, at];
                 let complaint = [wrong(shown(), String::new()).1, right];
-                self.undecided.push(across::Reply { work, bytes: answer, way, span, complaint });
+                self.undecided.push(across::Reply {
+                    work,
+                    bytes: answer,
+                    way,
+                    span,
+                    is_spread,
+                    complaint,
+                });
                 Ok(())
             }
             Due::Timeout(request, millis) => {
@@ -439,6 +473,7 @@ impl AsModelled {
     ) -> Result<(), String> {
         let Ok(Some((got, _))) = decode(answer) else { return Err("RESP".into()) };
         let session = self.sessions.get_mut(&client).expect("it has asked");
+        let joins_texts = session.joins_texts == Some(true);
         let no_floors = Floors::default();
         let alone = work.requests.first().filter(|_| !work.is_transaction);
         // As in Redis, DEBUG OBJECT reads a key without having the flag.
@@ -466,6 +501,8 @@ impl AsModelled {
                 watched,
                 way,
                 in_cluster_mode,
+                joins_texts,
+                is_atomic: !self.has_split && !in_cluster_mode && !is_stale,
             };
             match judge.explain(work, &got) {
                 Ok(explanation) => explained = explained.or(Some(explanation)),
@@ -474,7 +511,7 @@ impl AsModelled {
         }
         let Some(explanation) = explained else { return Err(right) };
         if let Some(step) = explanation.filter(|_| !is_stale) {
-            session.floors.raise(work, step);
+            session.floors.raise(step);
         }
         match (alone, &got) {
             (Some(dump), Value::Bulk(payload)) if dump.spec.name == "dump" => {
@@ -522,6 +559,8 @@ impl AsModelled {
                 watched,
                 way,
                 in_cluster_mode: false,
+                joins_texts: false,
+                is_atomic: false,
             }
             .lasting_names(step)
         });

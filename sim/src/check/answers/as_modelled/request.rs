@@ -225,11 +225,6 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Whether it goes through the log, unless its arguments are wrong.
-    pub(super) fn writes(&self) -> bool {
-        self.is_transaction || self.requests[0].spec.has(WRITE)
-    }
-
     /// Whether it is a transaction that needs no entry from the level of release 0.4 on.
     pub(super) fn is_reading_transaction(&self) -> bool {
         let reads = |it: &Request| !it.spec.has(WRITE) && !it.spec.runs_script();

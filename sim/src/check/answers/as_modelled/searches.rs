@@ -1,9 +1,9 @@
 //! **`QueryEqualsScan`**: the reply to a command on an index is that of
 //! [a scan of the model](crate::check::model::search), in all partitions.
 //!
-//! Each partition may show another of the states that it had while the client waited. So the reply
-//! has each write that was acknowledged before, and need not be a snapshot. A transaction across
-//! partitions is acknowledged while it still has its locks, so no state before their end counts.
+//! Each partition shows a state that it had while the client waited, so the reply has each write that
+//! was acknowledged before. The hits of FT.SEARCH show one moment in all partitions. A transaction
+//! across partitions is acknowledged while it still has its locks, so no state before their end counts.
 //!
 //! Finds: `QueryPassesNotedKeys`, `SearchSkipsFailedPartition`.
 
@@ -98,7 +98,9 @@ impl AsModelled {
         let mut verdict = Ok(());
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
             verdict = match self.window(partitioning, since, !is_write) {
-                Ok(window) => window.judge(words, &got),
+                Ok(window) => window
+                    .judge(words, &got)
+                    .and_then(|()| self.judge_moment(partitioning, exchange, &got)),
                 Err(excuse) => {
                     excuse.count();
                     Ok(())
@@ -112,6 +114,42 @@ impl AsModelled {
             let [got, command] = [fits::show(&got), request::show(words)];
             (NAME, format!("client {client} got `{got}` for `{command}`, but should get {right}"))
         })
+    }
+
+    /// The hits of a query must be those of all partitions at one moment.
+    fn judge_moment(
+        &self,
+        partitioning: &Partitioning,
+        query: &Exchange,
+        got: &Value<'_>,
+    ) -> Verdict {
+        let Exchange { since, answered, ref words, .. } = *query;
+        let logs: Vec<_> = partitioning.each_partition().map(|id| &self.logs[&id]).collect();
+        let is_linear = |log: &&Log| {
+            !log.has_lost_writes
+                && log.forks.is_empty()
+                && log.shortened_since(since).next().is_none()
+        };
+        let is_promised = self.has_level_since(since) == Some(true) && !self.has_split;
+        let has_hits = words[0].eq_ignore_ascii_case(b"ft.search") && !is_missing(got);
+        if !is_promised || !has_hits || logs.len() == 1 || !logs.iter().all(is_linear) {
+            return Ok(());
+        }
+        let changes = logs.iter().flat_map(|log| &log.steps[log.steps_since(since)]);
+        let moments: BTreeSet<_> = changes.map(|(at, _)| since.max(*at)).collect();
+        let fits = |at: &Moment| {
+            let share = |log: &&'_ Log| {
+                let earlier = log.steps.partition_point(|step| step.0 <= *at);
+                (log.id, earlier.saturating_sub(1))
+            };
+            let shares = logs.iter().map(share).map(|(id, step)| Share {
+                id,
+                states: vec![&self.logs[&id].steps[step].1.database],
+            });
+            Window { partitioning, shares: shares.collect() }.judge(words, got).is_ok()
+        };
+        let is_one = moments.range(..=answered).any(fits);
+        if is_one { Ok(()) } else { Err("the hits of one moment in all partitions".into()) }
     }
 
     /// `Err` says why the model does not know the states.

@@ -45,6 +45,8 @@ pub(super) enum Due {
 struct Transaction {
     queued: Vec<Request>,
     has_failed: bool,
+    /// [`Session::joins_texts`] for each of the commands that it concerns.
+    joins_texts: BTreeSet<Option<bool>>,
 }
 
 #[derive(Debug)]
@@ -64,6 +66,8 @@ pub(super) struct Session {
     pub(super) must_cross: bool,
     /// Whether some keyspace is eventual, so that FLUSHALL joins no transaction.
     pub(super) has_eventual: bool,
+    /// Whether commands on scripts and libraries are part of its transactions, if that is known.
+    pub(super) joins_texts: Option<bool>,
     pub(super) connection: Connection,
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
@@ -86,6 +90,7 @@ impl Default for Session {
             may_be_full: false,
             must_cross: false,
             has_eventual: false,
+            joins_texts: None,
             user: "default".into(),
             connection,
             watched: Vec::new(),
@@ -174,7 +179,11 @@ impl Session {
             _ if is_error(answer, &DOUBTS) => excused(Excuse::OutcomeUnknown),
             _ if is_queued => {
                 let may_be_queued = may_join(request.spec) || request.spec.name == "echo";
-                self.transaction.get_or_insert_default().queued.push(request);
+                let transaction = self.transaction.get_or_insert_default();
+                transaction
+                    .joins_texts
+                    .extend(request.spec.uses_texts().then_some(self.joins_texts));
+                transaction.queued.push(request);
                 self.expect(
                     if may_be_queued { Answer::Status("QUEUED") } else { Answer::Any },
                     answer,
@@ -327,9 +336,12 @@ impl Session {
         (partitionings, users): (&[Partitioning], &Users),
         rows: &mut RowCounts,
     ) -> Due {
-        let Transaction { mut queued, has_failed } = self.transaction.take().unwrap_or_default();
+        let Transaction { mut queued, has_failed, joins_texts } =
+            self.transaction.take().unwrap_or_default();
         logins::follow(&mut queued, answer, users);
-        let of_keys = queued.iter().filter(|it| may_join(it.spec));
+        let has_texts = joins_texts.contains(&Some(true));
+        let joins = |it: &Request| may_join(it.spec) || has_texts && it.spec.uses_texts();
+        let of_keys = queued.iter().filter(|it| joins(it));
         let may_roam = of_keys.clone().any(Request::may_roam)
             && partitionings.iter().any(|it| it.partitions() > 1);
         let is_across = spans(of_keys.chain(&self.watched), partitionings);
@@ -348,7 +360,7 @@ impl Session {
             Excuse::TransactionResharded.count_if(!has_failed);
             return Due::Refused(queued);
         }
-        let requests: Vec<_> = queued.iter().filter(|it| may_join(it.spec)).cloned().collect();
+        let requests: Vec<_> = queued.iter().filter(|it| joins(it)).cloned().collect();
         let is_modelled = requests.iter().any(|it| KEYSPACES.contains(&it.keyspace));
         let mut work = Work { requests, is_transaction: true };
         // No log has the limits of a script that the coordinator runs.
@@ -383,8 +395,10 @@ impl Session {
             _ => return Due::Answer(work, answer.to_vec()),
         };
         let answers = std::iter::from_fn(|| answers.next_encoded());
-        match self.run_keyless(queued.into_iter().zip(answers), users, rows) {
+        let is_unknown = joins_texts.contains(&None) || joins_texts.len() > 1;
+        match self.run_keyless(queued.into_iter().zip(answers), &joins, users, rows) {
             Err(right) => Due::Wrong(right),
+            Ok(_) if is_unknown => excused(Excuse::ScriptUnknown),
             Ok(of_keys) if is_modelled => Due::Answer(work, array_of(&of_keys)),
             Ok(_) => Due::Nothing,
         }
@@ -395,6 +409,7 @@ impl Session {
     fn run_keyless<'a>(
         &mut self,
         answered: impl Iterator<Item = (Request, &'a [u8])>,
+        joins: &dyn Fn(&Request) -> bool,
         users: &Users,
         rows: &mut RowCounts,
     ) -> Result<Vec<Bytes>, Answer> {
@@ -402,7 +417,7 @@ impl Session {
         let mut created = None;
         for (mut request, answer) in answered {
             rows.answered(request.spec, answer);
-            if may_join(request.spec) {
+            if joins(&request) {
                 if request.denial().is_some() {
                     return Err(Answer::Error("EXECABORT"));
                 }

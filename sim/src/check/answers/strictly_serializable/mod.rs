@@ -2,7 +2,8 @@
 //! serial order, whichever partitions hold the keys. A request comes after each one that was
 //! answered before it was sent, and a refused one has no effect.
 //!
-//! Two pipelined requests keep their order if they share a key, or if one spans partitions.
+//! Pipelined requests keep the order of their connection. Without `ordered-pipelines`, they do so
+//! only if they share a key, or if one spans partitions.
 //!
 //! An EXEC gets nil only after a resharding, or a write that names a watched key.
 //!
@@ -14,7 +15,7 @@ pub(crate) mod step;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::resp::{Value, decode};
 use driftless_core::store::Content;
@@ -59,6 +60,8 @@ pub(crate) struct RequestId(usize, usize);
 #[derive(Clone, Debug)]
 struct Request {
     connection: u64,
+    /// Whether its node keeps the order of pipelines.
+    is_ordered: bool,
     form: Form,
     steps: Vec<Step>,
     sent: Moment,
@@ -80,6 +83,8 @@ pub(crate) struct StrictlySerializable {
     aborted: Vec<(usize, Request)>,
     /// The moments at which engines have switched to new partitions.
     switches: Vec<Moment>,
+    /// The connections to nodes without `ordered-pipelines`.
+    unordered: BTreeSet<u64>,
 }
 
 /// The keys of all families in a backup.
@@ -116,6 +121,11 @@ impl StrictlySerializable {
         self.families.len() - 1
     }
 
+    /// A client has connected to a node without `ordered-pipelines`.
+    pub(crate) fn waives_order(&mut self, connection: u64) {
+        self.unordered.insert(connection);
+    }
+
     /// A client sends a request. No two connections have the same number.
     pub(crate) fn sent(
         &mut self,
@@ -125,11 +135,17 @@ impl StrictlySerializable {
         steps: &[Step],
     ) -> RequestId {
         self.requests += 1;
-        let steps = steps.to_vec();
-        let reply = None;
-        let declared = None;
-        let request =
-            Request { connection, form, steps, sent, ended: NEVER, reply, spans: false, declared };
+        let request = Request {
+            connection,
+            is_ordered: !self.unordered.contains(&connection),
+            form,
+            steps: steps.to_vec(),
+            sent,
+            ended: NEVER,
+            reply: None,
+            spans: false,
+            declared: None,
+        };
         self.families[family].insert(self.requests, request);
         RequestId(family, self.requests)
     }
@@ -289,8 +305,9 @@ impl Request {
     fn holds_back(&self, later: &Self) -> bool {
         let is_later = |key| later.sure_keys().any(|other| key == other);
         self.connection == later.connection
-            && self.form != Form::Backup
-            && (self.spans || later.spans || self.keys().any(is_later))
+            && !matches!(self.form, Form::Backup | Form::PutBack)
+            && later.form != Form::PutBack
+            && (self.is_ordered || self.spans || later.spans || self.keys().any(is_later))
     }
 
     fn show(&self, family: usize) -> String {
@@ -324,7 +341,7 @@ fn number_in(text: &[u8]) -> i64 {
 }
 
 fn sorted_if_set(step: Step, mut reply: Numbers) -> Numbers {
-    if matches!(step, Step::Read(key) if SETS.contains(&key)) {
+    if step == Step::Keys || matches!(step, Step::Read(key) if SETS.contains(&key)) {
         reply.sort_unstable();
     }
     reply

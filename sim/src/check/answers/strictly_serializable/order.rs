@@ -103,7 +103,11 @@ impl State {
         }
         next.watches.retain(|(_, key)| next.keys[*key] == self.keys[*key]);
         next.skipped.extend(self.next..at);
-        next.skipped.retain(|other| *other != at && requests[*other].ended >= request.sent);
+        let may_follow = |other: usize| {
+            let is_passed = other < at && requests[other].holds_back(request);
+            other != at && !is_passed && requests[other].ended >= request.sent
+        };
+        next.skipped.retain(|other| may_follow(*other));
         next.next = self.next.max(at + 1);
         Some(next)
     }

@@ -34,13 +34,16 @@ pub(crate) enum Step {
     Sunionstore(usize, usize),
     Blpop(usize, usize),
     Blmove(usize, usize),
+    /// Lists the keys of the family.
+    Keys,
 }
 
 impl Step {
-    /// Its keys. A single one is there twice.
+    /// Its keys. A single one is there twice, and the first one stands for all.
     pub(crate) fn keys(self) -> [usize; 2] {
         match self {
             Self::Read(key) | Self::Write(key, _) | Self::Lpop(key) | Self::Fail(key) => [key; 2],
+            Self::Keys => [0; 2],
             Self::Del(one, other)
             | Self::Mget(one, other)
             | Self::Mset(one, other, _)
@@ -55,7 +58,7 @@ impl Step {
     }
 
     pub(super) fn is_read(self) -> bool {
-        matches!(self, Self::Read(_) | Self::Mget(..))
+        matches!(self, Self::Read(_) | Self::Mget(..) | Self::Keys)
     }
 
     pub(super) fn blocks(self) -> bool {
@@ -84,6 +87,7 @@ impl Step {
             Self::Sunionstore(..) => format!("SUNIONSTORE {one} {one} {other}"),
             Self::Blpop(..) => format!("BLPOP {one} {other} 0.3"),
             Self::Blmove(..) => format!("BLMOVE {one} {other} LEFT RIGHT 0.3"),
+            Self::Keys => format!("KEYS {}*", prefix(family)),
         }
     }
 
@@ -92,6 +96,7 @@ impl Step {
         let length = |numbers: &Numbers| vec![numbers.len() as i64];
         match self {
             Self::Read(key) => keys[key].clone(),
+            Self::Keys => (0..).zip(keys).filter(|it| !it.1.is_empty()).map(|it| it.0).collect(),
             Self::Write(key, value) if STRINGS.contains(&key) => {
                 Self::Mset(key, key, value).run(keys)
             }

@@ -152,7 +152,7 @@ fn the_ring_follows_the_file() {
         (
             "shards",
             |it| it.edit("partitions = 1", "partitions = 16"),
-            "folder, record, each(install), ring atomic-multi-key yes, ring partitions 16, settle, record",
+            "folder, record, each(install), ring partitions 16, settle, record",
         ),
         (
             "shards while a node is down",
