@@ -314,7 +314,7 @@ const RING_ENDS: &[Variant] = &[
     ([17, 17], 17, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
 /// The bit 8 announces prefixes. The bits 16 and 32 are the marker of a migration. The bit 64
-/// announces the virtual nodes.
+/// announces the virtual nodes. The bit 128 turns `atomic-multi-key` off.
 const RING_FLAGS: Field = OneOf(
     "ring flags",
     &[
@@ -334,6 +334,22 @@ const RING_FLAGS: Field = OneOf(
         ([104, 107], 14, &[Short, Fixed(10)]),
         ([112, 119], 14, &[Fixed(10)]),
         ([120, 123], 14, &[Short, Fixed(10)]),
+        ([128, 135], 17, &[]),
+        ([136, 139], 17, &[Short]),
+        ([144, 151], 17, &[]),
+        ([152, 155], 17, &[Short]),
+        ([160, 167], 17, &[]),
+        ([168, 171], 17, &[Short]),
+        ([176, 183], 17, &[]),
+        ([184, 187], 17, &[Short]),
+        ([192, 199], 17, &[Fixed(10)]),
+        ([200, 203], 17, &[Short, Fixed(10)]),
+        ([208, 215], 17, &[Fixed(10)]),
+        ([216, 219], 17, &[Short, Fixed(10)]),
+        ([224, 231], 17, &[Fixed(10)]),
+        ([232, 235], 17, &[Short, Fixed(10)]),
+        ([240, 247], 17, &[Fixed(10)]),
+        ([248, 251], 17, &[Short, Fixed(10)]),
     ],
 );
 const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
