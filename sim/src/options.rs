@@ -413,6 +413,11 @@ impl Options {
         self.fsync != Fsync::Always && !self.disk.keeps_unsynced
     }
 
+    /// Whether the promises of the newest feature level hold throughout.
+    pub(crate) fn begins_at_newest_level(&self) -> bool {
+        !self.older_node && self.first_level.is_none()
+    }
+
     /// See [`Elastic::calm`].
     pub fn is_calm(&self) -> bool {
         self.elastic.calm

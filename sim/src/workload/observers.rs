@@ -68,6 +68,9 @@ pub(crate) enum Meaning {
         sent: Moment,
         in_transaction: bool,
     },
+    Pong {
+        sent: Moment,
+    },
     Hot(u64, victims::Read),
 }
 
@@ -150,6 +153,13 @@ impl Workload for Observers {
                         (words, &reply),
                         (&observed.timelines, model),
                     );
+                }
+            }
+            (Meaning::Pong { sent }, Value::Simple(_)) => {
+                let cache = observed.caches.get(&client);
+                if let Some(Err(what)) = cache.map(|it| it.check_pong(sent, model)) {
+                    let what = format!("client {client} gets PONG, and {what}");
+                    clients.report_violation(cache_is_fresh::NAME, what);
                 }
             }
             (Meaning::Hot(number, read), Value::Bulk(_)) => {
@@ -252,6 +262,9 @@ impl Observers {
         let now = clients.machines.now;
         let node = clients.connections[client].node;
         let unix_millis = clients.machines.nodes[node].clock.read(now).wall.0;
+        if (now / MS).is_multiple_of(4) {
+            clients.send_unrecorded(client, &[b"PING"], Meaning::Pong { sent: Moment(now) });
+        }
         for _ in 0..=clients.machines.chances.caches.up_to(3) {
             let chance = &mut clients.machines.chances.caches;
             let mut command =

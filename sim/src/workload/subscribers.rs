@@ -123,7 +123,27 @@ pub(super) fn publish(client: usize, clients: &mut Clients<'_>) {
     if !clients.options.workload.mixed_commands && clients.machines.chances.channels.chance(1, 3) {
         return cause_event(client, clients);
     }
-    let channel = CHANNELS[clients.machines.chances.channels.up_to(2) as usize];
+    let first = clients.machines.chances.channels.up_to(2) as usize;
+    // Some clients pipeline messages for all channels.
+    let is_pipeline = clients.connections.heard.next_number() % 5 == 4;
+    let count = if is_pipeline { CHANNELS.len() } else { 1 };
+    for at in first..first + count {
+        publish_in(CHANNELS[at % CHANNELS.len()], client, clients);
+    }
+}
+
+/// The command that has caused a message is answered.
+pub(super) fn answered(client: usize, number: usize, answer: &[u8], clients: &mut Clients<'_>) {
+    let heard = &mut clients.connections.heard;
+    heard.answered(Moment(clients.machines.now), number);
+    if let Ok(Some((Value::Integer(count), _))) = decode(answer)
+        && clients.options.begins_at_newest_level()
+    {
+        heard.counted(number, client, count.unsigned_abs() as usize);
+    }
+}
+
+fn publish_in(channel: &'static str, client: usize, clients: &mut Clients<'_>) {
     let partition = clients.machines.partitioning().partition_of(channel.as_bytes());
     let number =
         clients.connections.heard.published(Moment(clients.machines.now), channel, partition);

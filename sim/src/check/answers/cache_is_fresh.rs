@@ -2,8 +2,9 @@
 //!
 //! A reply is stale once a command, expiry, eviction or a flush has changed one of its keys in the
 //! model. The client drops it only when an invalidation comes behind it. Its node has a second for
-//! that, while its process runs. An invalidation names its keys, unless some client has asked for a
-//! flush. The checker is in `as_modelled/observers/tracking.rs`.
+//! that, while its process runs, and must not answer a later PING first. An invalidation names its
+//! keys, unless some client has asked for a flush. The checker is in
+//! `as_modelled/observers/tracking.rs`.
 //!
 //! Finds: `NewsOvertakesAnswer`, `SilentFeedTrusted`, `NewTtlNotInvalidated`.
 

@@ -1,10 +1,14 @@
 //! **`Heard`**: a client whose SUBSCRIBE was answered gets every message that is published later,
-//! once. All subscribers of a channel get its messages in one order. Otherwise the connection ends.
-//! The same holds for the events of keys, with one order for each partition.
+//! once. All subscribers of a channel get its messages in one order, and those of one publisher in
+//! the order in which it has sent them. Otherwise the connection ends. The same holds for the
+//! events of keys, with one order for each partition.
 //!
-//! One loss is allowed: the latest messages of a leader that crashes.
+//! A leader that crashes may take its latest events with it, but no message for a subscriber that
+//! PUBLISH has counted.
 //!
 //! Finds: `UnansweredHasNoSubscribers`, `LostMessageUnnoticed`, `EventsRepeated`.
+
+use std::collections::BTreeMap;
 
 use driftless_core::PartitionId;
 
@@ -26,6 +30,9 @@ struct Sent {
     at: Moment,
     /// When PUBLISH was answered without an error.
     answered: Option<Moment>,
+    /// The client that has got a reply to PUBLISH, and the number in it. `None` in a cluster that
+    /// has begun below the feature level of that promise.
+    counted: Option<(usize, usize)>,
     /// Whether it is an event whose write, or whose setting, a power cut may have taken.
     is_void: bool,
 }
@@ -81,6 +88,8 @@ struct Leadership {
 pub(crate) struct Heard {
     messages: Vec<Sent>,
     subscriptions: Vec<Subscription>,
+    /// By client: the messages on its present connection, in the order of their arrival.
+    arrivals: BTreeMap<usize, Vec<usize>>,
     leaderships: Vec<Leadership>,
     /// The commands that have turned the events of keys on.
     settings: Vec<Flight>,
@@ -99,6 +108,7 @@ impl Heard {
             partition: Some(partition),
             at,
             answered: None,
+            counted: None,
             is_void: false,
         });
         self.messages.len() - 1
@@ -150,6 +160,12 @@ impl Heard {
         self.messages[number].answered = Some(at);
     }
 
+    /// The reply to the PUBLISH of a client has counted these subscribers.
+    pub(crate) fn counted(&mut self, number: usize, publisher: usize, subscribers: usize) {
+        let message = &mut self.messages[number];
+        message.counted = (!message.is_event()).then_some((publisher, subscribers));
+    }
+
     /// Whether a client has subscribed, or has asked for it.
     pub(crate) fn has_subscribed(&self, client: usize, name: &str) -> bool {
         let open = |one: &&Subscription| one.state == State::Open;
@@ -186,6 +202,7 @@ impl Heard {
     pub(crate) fn gone(&mut self, client: usize) {
         let own = self.subscriptions.iter_mut().filter(|one| one.client == client);
         own.for_each(|one| one.state = State::Over);
+        self.arrivals.remove(&client);
     }
 
     fn latest(&mut self, client: usize, name: &str) -> Option<&mut Subscription> {
@@ -228,6 +245,7 @@ impl Heard {
             }
         }
         self.subscriptions[own].heard.push(number);
+        self.arrivals.entry(client).or_default().push(number);
         Ok(())
     }
 
@@ -284,7 +302,7 @@ impl Heard {
             let mut due = self.messages.iter().enumerate().filter(|(_, sent)| concerns(sent));
             if let Some((number, sent)) = due.find(|(number, sent)| {
                 !subscription.heard.contains(number)
-                    && !Excuse::LeaderCrashed.count_if(self.may_be_lost(sent, subscription))
+                    && !Excuse::LeaderCrashed.count_if(self.may_be_lost(*number, subscription))
             }) {
                 let Subscription { client, name, .. } = subscription;
                 return Some(format!(
@@ -298,9 +316,32 @@ impl Heard {
         None
     }
 
+    /// At the end of a run: two messages of one publisher that a connected client has swapped.
+    pub(crate) fn swapped(&self) -> Option<String> {
+        for (client, numbers) in &self.arrivals {
+            let mut latest = BTreeMap::new();
+            for &number in numbers {
+                let Some((publisher, _)) = self.messages[number].counted else { continue };
+                if let Some(later) = latest.insert(publisher, number).filter(|it| *it > number) {
+                    let [later, earlier] = [later, number].map(|it| self.messages[it].show(it));
+                    return Some(format!(
+                        "client {client} hears {later} before {earlier}, both of client {publisher}"
+                    ));
+                }
+            }
+        }
+        None
+    }
+
     /// Whether a message may be among the last ones of a leader that has crashed. It is not if the
-    /// subscriber has a later one of that leader. Events may also come from the next leader.
-    fn may_be_lost(&self, message: &Sent, subscription: &Subscription) -> bool {
+    /// subscriber has a later one of that leader, or if PUBLISH has counted more subscribers than
+    /// have it. Events may also come from the next leader.
+    fn may_be_lost(&self, number: usize, subscription: &Subscription) -> bool {
+        let message = &self.messages[number];
+        let reached = self.subscriptions.iter().filter(|it| it.heard.contains(&number)).count();
+        if message.counted.is_some_and(|(_, counted)| counted > reached) {
+            return false;
+        }
         let heard = subscription.heard.iter().map(|number| &self.messages[*number]);
         let later = heard.filter(|it| {
             it.channel == message.channel && !it.is_event() && Some(it.at) > message.answered
@@ -358,6 +399,30 @@ mod tests {
         assert!(heard.missing().is_some());
         heard.gone(7);
         assert_eq!(heard.missing(), None);
+    }
+
+    #[test]
+    fn no_crash_excuses_a_counted_message() {
+        let mut heard = subscribed();
+        let number = publish(&mut heard, 2);
+        heard.crashed(Moment(6), 0);
+        heard.counted(number, 9, 0);
+        assert_eq!(heard.missing(), None);
+        heard.counted(number, 9, 1);
+        assert!(heard.missing().is_some());
+    }
+
+    #[test]
+    fn swapped_messages_of_one_publisher_are_found() {
+        for (publishers, is_wrong) in [([8, 8], true), ([8, 9], false)] {
+            let mut heard = subscribed();
+            let numbers = [2, 4].map(|at| publish(&mut heard, at));
+            for (number, publisher) in numbers.into_iter().zip(publishers).rev() {
+                heard.counted(number, publisher, 1);
+                assert_eq!(heard.arrives(7, "c0", number), Ok(()));
+            }
+            assert_eq!(heard.swapped().is_some(), is_wrong);
+        }
     }
 
     #[test]

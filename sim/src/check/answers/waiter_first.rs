@@ -79,6 +79,16 @@ pub(crate) const QUEUE: Handover = Handover {
     pipeline: &[("RPUSH {h}4 first", "1"), ("RPUSH {h}4 second", "1"), ("RPUSH {h}4 third", "1")],
 };
 
+/// The same, and one push serves them all.
+pub(crate) const QUEUE_AT_ONCE: Handover = Handover {
+    waiters: &[
+        ("BLPOP {h}9 0", "[{h}9, first]"),
+        ("BLPOP {h}9 0", "[{h}9, second]"),
+        ("BLPOP {h}9 0", "[{h}9, third]"),
+    ],
+    pipeline: &[("RPUSH {h}9 first second third", "3")],
+};
+
 /// The answers during one handover.
 #[derive(Debug, Default)]
 pub(crate) struct WaiterFirst {

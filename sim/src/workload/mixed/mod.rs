@@ -16,13 +16,12 @@ use driftless_core::PartitionId;
 use crate::check::one_holder::OneHolder;
 use crate::check::watch_guarantees::WatchedChanges;
 use crate::check::whole_answer::WholeAnswer;
-use crate::check::{Kind, Moment};
+use crate::check::Kind;
 use crate::connections::Clients;
 use crate::connections::client::Client;
 use crate::machines::Machines;
 use crate::machines::chances::Indices as _;
 use crate::queue::{MS, Time};
-use crate::workload::Workload;
 use crate::workload::mixed::collections::{check_bounded, check_field};
 use crate::workload::mixed::journals::journal_answered;
 use crate::workload::mixed::other_commands::{OnAnswer, check_wait};
@@ -31,6 +30,7 @@ use crate::workload::mixed::strings::ask_one;
 use crate::workload::mixed::transactions::{counted, read_whole, watched};
 use crate::workload::mixed::watchers::{Watch, count_many_keys};
 use crate::workload::per_client::PerClient;
+use crate::workload::{Workload, subscribers};
 
 /// How long a client waits after a refused connection.
 const RECONNECT_AFTER: Time = 50 * MS;
@@ -124,9 +124,7 @@ impl Workload for Mixed {
             OnAnswer::LoggedIn(_) | OnAnswer::Published(_) | OnAnswer::EventsBegun if failed => {}
             OnAnswer::LoggedIn(user) => clients.connections[client].user = user,
             OnAnswer::Changes(request) => self.check_changes(client, request, answer, clients),
-            OnAnswer::Published(number) => {
-                clients.connections.heard.answered(Moment(clients.machines.now), number);
-            }
+            OnAnswer::Published(number) => subscribers::answered(client, number, answer, clients),
             OnAnswer::EventsBegun => {
                 let flight = clients.flight(client);
                 clients.connections.heard.events_begun(flight);

@@ -3,7 +3,9 @@
 use driftless_core::{Life, PartitionId, Term};
 
 use crate::check::liveness;
-use crate::check::waiter_first::{self, FROM_AFAR, HANDOVERS, Handover, QUEUE, WaiterFirst};
+use crate::check::waiter_first::{
+    self, FROM_AFAR, HANDOVERS, Handover, QUEUE, QUEUE_AT_ONCE, WaiterFirst,
+};
 use crate::coverage::Situation;
 use crate::excuse::Excuse;
 use crate::machines::chances::Indices as _;
@@ -89,13 +91,20 @@ fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
 
 /// Lets clients at random nodes of the settled cluster wait for one key, and serves them.
 pub(super) fn check_order_of_waiters(world: &mut World) {
+    serve_queue(world, &QUEUE);
+    let reordering = std::mem::take(&mut world.machines.network.settings.reordering);
+    serve_queue(world, &QUEUE_AT_ONCE);
+    world.machines.network.settings.reordering = reordering;
+}
+
+fn serve_queue(world: &mut World, queue: &Handover) {
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
     let start = Start { term, lives: lives(world) };
     world.workloads.queues.waiter_first = WaiterFirst::default();
     let mut clients = Vec::new();
     let mut in_time = world.violation().is_none();
-    for waiter in QUEUE.waiters.chunks(1) {
+    for waiter in queue.waiters.chunks(1) {
         clients.push((start_with(world, waiter), waiter));
         let all_wait = Some((term, before + clients.len()));
         let known = |world: &World| waiting_at_leader(world, partition) == all_wait;
@@ -103,10 +112,11 @@ pub(super) fn check_order_of_waiters(world: &mut World) {
         // A question may be on its way for some time, which its leader cannot know.
         world.run_until(world.machines.now + PATIENCE);
     }
-    for (served, push) in QUEUE.pipeline.chunks(1).enumerate() {
+    for (done, push) in (1..).zip(queue.pipeline.chunks(1)) {
+        let served = done * queue.waiters.len() / queue.pipeline.len();
         let pusher = start_with(world, push);
         let are_served = |world: &World| {
-            clients.iter().filter(|(client, _)| !world.waits(*client)).count() > served
+            clients.iter().filter(|(client, _)| !world.waits(*client)).count() >= served
         };
         in_time &= world.run_while(world.machines.now + PATIENCE, are_served);
         clients!(world).disconnect_client(pusher);

@@ -21,7 +21,8 @@ pub(in crate::world) fn check_subscribers(world: &mut World) {
         world.connections.heard.crashed(Moment(world.machines.now), node);
     }
     world.connections.heard.forget_lost(world.checkers.losses());
-    if let Some(what) = world.connections.heard.missing() {
+    let messages = &world.connections.heard;
+    if let Some(what) = messages.missing().or_else(|| messages.swapped()) {
         world.report_violation(heard::NAME, what);
     }
     for (client, gap) in gaps(world) {

@@ -142,6 +142,11 @@ impl Cache {
         self.require_none(model, |_, it| it.since.is_some_and(|since| at.0 > since.0 + TOLD_WITHIN))
     }
 
+    /// The reply to a PING arrives. `Err` describes a change from before it was `sent`.
+    pub(crate) fn check_pong(&self, sent: Moment, model: &AsModelled) -> Result<(), String> {
+        self.require_none(model, |_, it| it.since.is_some_and(|since| since < sent))
+    }
+
     fn changes(&mut self) -> impl Iterator<Item = &mut Change> {
         self.entries.iter_mut().filter_map(|entry| entry.stale.as_mut())
     }
