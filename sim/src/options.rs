@@ -45,6 +45,8 @@ pub struct Options {
     pub fsync: Fsync,
     /// Whether each run of a node varies the settings in which nodes may differ.
     pub settings_differ: bool,
+    /// Whether drained nodes send `MOVING`, as with `--withhold-moving false`.
+    pub sends_moving: bool,
     /// Whether each node has the address of only one other node in its settings.
     pub few_peers: bool,
     /// Whether some nodes speak only the level of the last release, until the heal.
@@ -359,6 +361,7 @@ impl Options {
             reads: Reads::Lease,
             fsync: Fsync::Always,
             settings_differ: false,
+            sends_moving: false,
             few_peers: false,
             older_node: false,
             first_level: None,

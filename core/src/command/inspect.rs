@@ -93,7 +93,7 @@ fn freq<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     object(args, view, reply, |_, reply| reply.error(texts::NO_LFU))
 }
 
-/// OBJECT IDLETIME key. The time of the last read is not stored.
+/// OBJECT IDLETIME key. The store knows no reads, so the leader replaces this reply.
 fn idletime<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     object(args, view, reply, |_, reply| reply.integer(0))
 }

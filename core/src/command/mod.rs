@@ -150,8 +150,9 @@ pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan};
 pub(crate) use scan::{Start, put_step};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
-    Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
-    ReturnedMessages, ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, steps_of_turn,
+    Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Reported,
+    Retry, ReturnedMessages, ScriptRead, ScriptReport, ScriptWrite, Sha, UNKILLABLE, keeps_script,
+    steps_of_turn,
 };
 pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, via_node};
 pub(crate) use search::{
@@ -173,3 +174,4 @@ pub use users::kept_users;
 pub(crate) use uses::{Use, uses};
 
 pub(crate) const WATCH: CommandId = CommandId::named("watch");
+pub(crate) const IDLETIME: CommandId = CommandId::named("object|idletime");

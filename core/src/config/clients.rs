@@ -42,9 +42,9 @@ pub struct ClientSettings {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum PubSubScope {
     /// Those of all nodes.
-    #[default]
     All,
     /// Those of its own node, as in Redis Cluster.
+    #[default]
     Own,
 }
 
@@ -74,11 +74,11 @@ impl Default for ClientSettings {
             spike_from_ms: 0,
             master_name: "mymaster".into(),
             sentinel_port: 0,
-            cluster_pubsub: PubSubScope::All,
+            cluster_pubsub: PubSubScope::Own,
             cluster_stale_reads: false,
             force_maint_notifications: false,
             cluster_wide_clients: true,
-            withhold_moving: false,
+            withhold_moving: true,
         }
     }
 }

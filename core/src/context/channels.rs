@@ -120,6 +120,7 @@ impl Context<'_> {
             if engine == self.config.engine {
                 self.deliver(published);
             } else {
+                self.receipts.note_handoff(engine);
                 let message = Message::Published(*published);
                 message::send(&mut self.out.handoffs, engine.0.into(), &message);
             }

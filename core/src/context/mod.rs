@@ -10,6 +10,7 @@ mod journal;
 pub(crate) mod portion;
 mod probes;
 pub(crate) mod read_queue;
+mod receipts;
 mod receiver;
 mod request;
 mod scan;
@@ -26,7 +27,7 @@ use core::cell::Cell;
 use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
-use crate::command::{Found, Interpreter, Publication};
+use crate::command::{Found, Interpreter, Publication, ScriptReport};
 use crate::config::{EngineConfig, Fsync};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
@@ -45,6 +46,7 @@ use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
 pub(crate) use probes::{Probes, Unanswered};
+pub(crate) use receipts::Receipts;
 pub(crate) use receiver::{Arrival, Receiver};
 pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_answers_ok, writes};
 pub(crate) use scan::{longest_step, sample_options, scan};
@@ -96,8 +98,9 @@ pub(crate) struct Context<'a> {
     /// Answers to queries of this engine, as frames. It takes them at the end of the turn.
     pub(crate) inbox: &'a mut Vec<u8>,
     pub(crate) interpreter: &'a mut Interpreter,
-    /// The messages of scripts, until the engine sends them to their channels.
+    /// The messages of scripts below the level of release 0.8, until the engine sends them.
     pub(crate) published: &'a mut Vec<Publication>,
+    pub(crate) receipts: &'a mut Receipts,
 }
 
 /// Counters of an engine, for INFO and metrics.
@@ -374,7 +377,9 @@ impl Context<'_> {
         if self.sessions.answer_at_once(ticket, bytes, &mut self.out.replies) {
             return;
         }
-        if bytes.len() > OWN_BUFFER_ABOVE {
+        if ScriptReport::split(bytes).is_some() {
+            self.sessions.catch_report(ticket, bytes.to_vec());
+        } else if bytes.len() > OWN_BUFFER_ABOVE {
             self.sessions.answer_long(ticket, bytes.to_vec(), self.out);
         } else {
             self.reply_with(ticket, &mut |buffer| buffer.extend_from_slice(bytes));
@@ -456,6 +461,9 @@ impl Context<'_> {
     pub(crate) fn answer_long(&mut self, origin: Origin, bytes: Vec<u8>) {
         match origin {
             Origin::None => {}
+            Origin::Client(ticket) if ScriptReport::split(&bytes).is_some() => {
+                self.sessions.catch_report(ticket, bytes);
+            }
             Origin::Client(ticket) => self.sessions.answer_long(ticket, bytes, self.out),
             Origin::Engine(engine, ticket) => {
                 if self.sessions.room.is_limited() {

@@ -99,6 +99,9 @@ impl Engine {
         clients.hear_of_users(partitions, context);
         clients.spread_changes(context);
         clients.parked.waits.notice_answers(context);
+        if context.receipts.is_busy() {
+            context.exchange_receipts();
+        }
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
         clients.cluster_wide.end_turn(context);

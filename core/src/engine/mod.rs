@@ -38,7 +38,7 @@ use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
 use crate::config::EngineConfig;
 use crate::context::read_queue::ReadQueue;
-use crate::context::{Context, Shortages};
+use crate::context::{Context, Receipts, Shortages};
 use crate::event::Event;
 use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
@@ -133,6 +133,7 @@ struct Shared {
     interpreter: Interpreter,
     /// Messages of scripts that are not sent yet.
     published: Vec<Publication>,
+    receipts: Receipts,
 }
 
 impl Shared {
@@ -163,6 +164,7 @@ impl Shared {
             inbox: &mut self.inbox,
             interpreter: &mut self.interpreter,
             published: &mut self.published,
+            receipts: &mut self.receipts,
         }
     }
 }
@@ -251,9 +253,10 @@ impl Engine {
         self.shared.wal.bytes()
     }
 
-    /// Whether this engine leads any partition.
+    /// Whether this engine leads any partition, or has yet to confirm messages in channels.
     pub fn leads(&self) -> bool {
         self.partitions.replicas().any(|replica| replica.base.raft().role() == Role::Leader)
+            || self.shared.receipts.is_busy()
     }
 
     /// Whether commands of this engine's clients wait for the leader of a partition.

@@ -336,6 +336,7 @@ fn assemble(
             inbox: Vec::new(),
             interpreter: Interpreter::within(budget.share(Holder::Scripts)),
             published: Vec::new(),
+            receipts: <_>::default(),
             read_queue: <_>::default(),
             shortages: Shortages::default(),
             books: Books::new(budget),

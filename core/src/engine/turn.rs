@@ -293,6 +293,7 @@ impl Turn<'_> {
             }
             Message::Subscribers(list) => partitions.on_subscribers(from, &list, context)?,
             Message::Published(published) => context.on_published(from, &published),
+            Message::Delivery(delivery) => context.on_delivery(from, delivery),
             Message::Audience(report) => clients.audience.take(from, report, context)?,
             Message::AskAudience => clients.audience.answer(from, context),
             Message::Clients(about) => clients.on_other_node(from, about, partitions, context)?,
@@ -339,6 +340,7 @@ impl Turn<'_> {
             | Message::Query(_)
             | Message::QueryReply(_)
             | Message::Subscribers(_)
+            | Message::Delivery(_)
             | Message::Audience(_)
             | Message::Clients(_)
             | Message::Everywhere(_)

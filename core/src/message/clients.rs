@@ -41,6 +41,8 @@ pub(crate) enum RedirectStep<'a> {
     Remove(u64),
     /// The answer to [`Feedback::Poll`].
     Echo(Instant),
+    /// The answer to [`Feedback::CatchUp`].
+    CaughtUp(Instant),
 }
 
 /// What the receiver of a stream tells its sender.
@@ -48,6 +50,8 @@ pub(crate) enum RedirectStep<'a> {
 pub(crate) enum Feedback {
     /// Asks for an echo of the time at the receiver of the stream.
     Poll(Instant),
+    /// The same, behind the invalidations of all earlier writes. It needs the level of release 0.8.
+    CatchUp(Instant),
     /// Whether a target is open. `added` is the number of the step that has last added it.
     Target { id: u64, added: u64, is_open: bool },
     /// The stream has a gap or was late, so its targets are closed.
@@ -64,9 +68,11 @@ impl<'a> AboutClients<'a> {
                 RedirectStep::Invalidate { id, keys } => (3, stream, number, id, keys),
                 RedirectStep::Remove(id) => (4, stream, number, id, &[]),
                 RedirectStep::Echo(at) => (5, stream, number, at.0, &[]),
+                RedirectStep::CaughtUp(at) => (21, stream, number, at.0, &[]),
             },
             Self::Feedback { stream, feedback } => match feedback {
                 Feedback::Poll(at) => (6, stream, 0, at.0, &[]),
+                Feedback::CatchUp(at) => (20, stream, 0, at.0, &[]),
                 Feedback::Target { id, added, is_open: false } => (7, stream, added, id, &[]),
                 Feedback::Target { id, added, is_open: true } => (8, stream, added, id, &[]),
                 Feedback::Ended => (9, stream, 0, 0, &[]),
@@ -95,6 +101,8 @@ impl<'a> AboutClients<'a> {
             (4, _, id, []) => redirect(RedirectStep::Remove(id)),
             (5, _, at, []) => redirect(RedirectStep::Echo(Instant(at))),
             (6, 0, at, []) => feedback(Feedback::Poll(Instant(at))),
+            (20, 0, at, []) => feedback(Feedback::CatchUp(Instant(at))),
+            (21, _, at, []) => redirect(RedirectStep::CaughtUp(Instant(at))),
             (7 | 8, added, id, []) => feedback(Feedback::Target { id, added, is_open: verb == 8 }),
             (9, 0, 0, []) => feedback(Feedback::Ended),
             _ => return Err(Malformed),

@@ -209,6 +209,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         }
         Message::Subscribers(list) => put_subscribers(buffer, list),
         Message::Published(published) => put_published(buffer, published),
+        Message::Delivery(delivery) => delivery.put(buffer),
         Message::Audience(report) => report.put(buffer),
         Message::Clients(about) => about.put(buffer),
         Message::Everywhere(update) => update.put(buffer),

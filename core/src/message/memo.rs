@@ -8,6 +8,7 @@ use super::{MEMO, Permit, room};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
 use crate::ids::{NodeId, PartitionId};
 use crate::room::Occupancy;
+use crate::time::Instant;
 
 /// What one engine tells another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +16,10 @@ pub(crate) enum Memo<'a> {
     /// An entry for the slow log.
     Slow(&'a [u8]),
     /// The event with this number has taken long.
-    Spike { event: u8, millis: u64 },
+    Spike {
+        event: u8,
+        millis: u64,
+    },
     /// The last monitor of the sender is gone.
     Unmonitored,
     /// A line for monitors.
@@ -23,11 +27,23 @@ pub(crate) enum Memo<'a> {
     /// Asks whether the connection with this number is open.
     AskConnection(u64),
     /// The answer. It also comes unasked if an invalidation finds the connection closed.
-    Connection { id: u64, is_open: bool },
+    Connection {
+        id: u64,
+        is_open: bool,
+    },
     /// An invalidation for a connection: an encoded array of keys, or nothing for all keys.
-    Invalidation { id: u64, keys: &'a [u8] },
+    Invalidation {
+        id: u64,
+        keys: &'a [u8],
+    },
     /// The room that another node has reported.
     Room(NodeId, Occupancy),
+    /// Asks for [`Memo::Receipt`], behind messages in channels.
+    AskReceipt(u64),
+    Receipt(u64),
+    /// Asks for [`Memo::CaughtUp`], behind the invalidations of all earlier writes.
+    CatchUp(Instant),
+    CaughtUp(Instant),
     /// An update of the numbers of the sender's subscribers.
     Audience(&'a [u8]),
     /// The node stops, and the sender waits for no client any more.
@@ -52,6 +68,10 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
         Memo::Connection { id, is_open } => (5, is_open.into(), id, &[]),
         Memo::Invalidation { id, keys } => (6, 0, id, keys),
         Memo::Room(node, _) => (7, 0, node.0.into(), &[]),
+        Memo::AskReceipt(round) => (20, 0, round, &[]),
+        Memo::Receipt(round) => (21, 0, round, &[]),
+        Memo::CatchUp(at) => (22, 0, at.0, &[]),
+        Memo::CaughtUp(at) => (23, 0, at.0, &[]),
         Memo::Audience(update) => (8, 0, 0, update),
         Memo::ClientsLeft => (9, 0, 0, &[]),
         Memo::NeedsDisks(id) => (10, 0, id.0.into(), &[]),
@@ -84,6 +104,10 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
         (7, 0, node, []) => {
             Memo::Room(NodeId(node.try_into().map_err(|_| Malformed)?), room::take(reader)?)
         }
+        (20, 0, round, []) => Memo::AskReceipt(round),
+        (21, 0, round, []) => Memo::Receipt(round),
+        (22, 0, at, []) => Memo::CatchUp(Instant(at)),
+        (23, 0, at, []) => Memo::CaughtUp(Instant(at)),
         (8, 0, 0, update) => Memo::Audience(update),
         (9, 0, 0, []) => Memo::ClientsLeft,
         (10, 0, id, []) => Memo::NeedsDisks(PartitionId(id.try_into().map_err(|_| Malformed)?)),

@@ -9,6 +9,7 @@ mod audience;
 mod backup;
 mod clients;
 mod decode;
+mod delivery;
 mod encode;
 mod eventual;
 mod everywhere;
@@ -46,6 +47,7 @@ pub(crate) use decode::{
     decode, head_of_command, is_answer, is_too_long, length_of, open_answer, take_entry,
     take_proto, take_sequence,
 };
+pub(crate) use delivery::Delivery;
 pub(crate) use encode::{
     begin_append, finish, frame_answer, push_entry, put, put_handoff_of, put_proto, put_sequence,
     send,
@@ -166,6 +168,7 @@ pub(crate) enum Message<'a> {
     },
     Subscribers(SubscriberList<'a>),
     Published(Published<'a>),
+    Delivery(Delivery),
     Audience(AudienceReport<'a>),
     /// The sender has missed a [`Message::Audience`], and asks for a whole one.
     AskAudience,
@@ -602,6 +605,7 @@ const QUERY_REPLY: u8 = 24;
 const ASK_SUBSCRIBERS: u8 = 25;
 const SUBSCRIBERS: u8 = 26;
 const PUBLISHED: u8 = 27;
+const DELIVERY: u8 = 55;
 const MESSAGES_LOST: u8 = 28;
 const ASK_RING: u8 = 29;
 const RING: u8 = 30;
@@ -646,6 +650,7 @@ pub fn kind_of_frame(bytes: &[u8]) -> String {
     let mut name = Name(String::new());
     match decode(bytes) {
         Ok(Some((Message::Eventual(_, message), _))) => _ = write!(name, "{message:?}"),
+        Ok(Some((Message::Delivery(message), _))) => _ = write!(name, "{message:?}"),
         Ok(Some((message, _))) => _ = write!(name, "{message:?}"),
         Ok(None) | Err(_) => {}
     }

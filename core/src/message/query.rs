@@ -85,6 +85,9 @@ pub(crate) enum Question<'a> {
         after: Option<u64>,
         /// Whether its node wants to know the versions of its writes.
         wants_authors: bool,
+        /// Whether a PING waits for the answer, so that it must cover all acknowledged transactions
+        /// and wait for no change. This needs the level of release 0.8.
+        is_urgent: bool,
     },
     /// How far the entries of a term are committed, once the fate of this one is decided.
     Kept { term: Term, index: Index },
@@ -296,8 +299,8 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u64(buffer, series);
             put_u64(buffer, sent);
         }
-        Question::Changes { asked, after, wants_authors } => {
-            put_u8(buffer, 7);
+        Question::Changes { asked, after, wants_authors, is_urgent } => {
+            put_u8(buffer, if is_urgent { 20 } else { 7 });
             put_place(buffer, asked, after);
             put_u8(buffer, u8::from(wants_authors));
         }
@@ -337,9 +340,10 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
             args: reader.bytes()?,
         },
         6 => Question::Received { series: reader.u64()?, sent: reader.u64()? },
-        7 => {
+        kind @ (7 | 20) => {
             let (asked, after) = take_place(reader)?;
-            Question::Changes { asked, after, wants_authors: flag(reader.u8()?)? }
+            let wants_authors = flag(reader.u8()?)?;
+            Question::Changes { asked, after, wants_authors, is_urgent: kind == 20 }
         }
         8 => Question::Backup(BackupQuestion::take(reader)?),
         9 => Question::Transaction(Order::take(reader)?),

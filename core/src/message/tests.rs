@@ -195,6 +195,7 @@ fn messages_about_clients_come_back() {
         RedirectStep::Invalidate { id: 7, keys: b"keys" },
         RedirectStep::Remove(7),
         RedirectStep::Echo(at),
+        RedirectStep::CaughtUp(at),
     ] {
         check(&Message::Clients(AboutClients::Redirect { stream: exchange, number: 4, step }));
     }
@@ -203,6 +204,7 @@ fn messages_about_clients_come_back() {
         Feedback::Target { id: 7, added: 4, is_open: true },
         Feedback::Target { id: 7, added: 4, is_open: false },
         Feedback::Ended,
+        Feedback::CatchUp(at),
     ] {
         check(&Message::Clients(AboutClients::Feedback { stream: exchange, feedback }));
     }
@@ -229,6 +231,9 @@ fn messages_about_channels_come_back() {
         message: b"",
     }));
     check(&Message::MessagesLost);
+    check(&Message::Delivery(super::Delivery::AskReceipt { life: Life(2), number: 4 }));
+    check(&Message::Delivery(super::Delivery::Receipt { life: Life(2), number: 4 }));
+    check(&Message::Delivery(super::Delivery::Skipped(NodeId(3))));
 }
 
 #[test]
@@ -237,6 +242,10 @@ fn memos_and_the_messages_of_tracking_are_decoded() {
         Memo::Slow(b"entry"),
         Memo::Spike { event: 3, millis: 20 },
         Memo::Unmonitored,
+        Memo::AskReceipt(3),
+        Memo::Receipt(3),
+        Memo::CatchUp(Instant(3)),
+        Memo::CaughtUp(Instant(3)),
         Memo::AwaitsIndex(true),
         Memo::Line(b"line"),
         Memo::AskConnection(257),
@@ -248,7 +257,8 @@ fn memos_and_the_messages_of_tracking_are_decoded() {
     let asked = Instant(3);
     let term = TERM;
     for (after, keys) in [(None, None), (Some(4), Some(b"keys".as_slice()))] {
-        let question = Question::Changes { asked, after, wants_authors: true };
+        let question =
+            Question::Changes { asked, after, wants_authors: true, is_urgent: after.is_some() };
         check_reply(Finding::NotLeader { question, term, leader: None });
         for is_flush in [false, keys.is_none()] {
             let changed = ChangedKeys { asked, after, term, last: 5, keys, is_flush };

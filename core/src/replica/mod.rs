@@ -65,6 +65,7 @@ use crate::time::Instant;
 
 pub(crate) use base::Base;
 pub(crate) use forwarding::Outbox;
+pub(crate) use pubsub::notifications::lose_events;
 pub(crate) use read::changes::{anyone_tells, partition_of_changes};
 pub(crate) use read::queries::put_users;
 pub(crate) use read::tracking::CHANGES_HOLD;

@@ -147,6 +147,7 @@ impl Replica {
     /// whether a leader has resigned.
     pub(crate) fn on_heartbeat(&mut self, context: &mut Context<'_>) -> bool {
         self.note_commit(context);
+        self.eviction.ask_followers(&self.base, context);
         let led = self.base.raft.leads();
         self.compare_histories(context);
         led && !self.base.raft.leads()

@@ -33,7 +33,9 @@ impl Sessions {
         };
         let Some(slot) = client.slots.front() else { return false };
         let is_oldest = client.generation == ticket.generation && client.first == ticket.sequence;
-        if !is_oldest || !slot.is_plain() || client.has_more_to_send() || answer.starts_with(b"-") {
+        // Only the report of a script ends with another byte.
+        let is_ordinary = !answer.starts_with(b"-") && answer.ends_with(b"\n");
+        if !is_oldest || !slot.is_plain() || client.has_more_to_send() || !is_ordinary {
             return false;
         }
         client.reads -= usize::from(slot.kind == Kind::Read);
@@ -159,7 +161,7 @@ impl Client {
             self.slots.pop_front();
             self.stashed -= 1;
             self.first += 1;
-            if !self.messages.is_empty() && !self.is_within_answer() {
+            if !self.messages.is_empty() && self.takes_messages() {
                 self.messages.release(number, buffers);
             }
         }

@@ -36,6 +36,8 @@ pub(crate) struct Channels {
     clients: ByChannel<BTreeSet<ClientId>>,
     /// By partition of this engine.
     partitions: BTreeMap<PartitionId, Listeners>,
+    /// The answers that end with the report of their scripts, until the engine has seen that.
+    pub(crate) reports: Vec<(Ticket, Vec<u8>)>,
     /// The first partition of the newest partitioning that has sent a message.
     pub(crate) newest: Option<PartitionId>,
 }
@@ -116,10 +118,16 @@ impl Channels {
 }
 
 impl Client {
-    /// Whether it has a subscription that has been answered.
+    /// Whether it has a subscription that has been answered, or that has got a message.
     pub(crate) fn is_listening(&self) -> bool {
         let of = |kind| self.connection.subscriptions.of(kind).values();
-        ChannelKind::ALL.into_iter().flat_map(of).any(|asked| *asked < self.first)
+        self.first < self.messages.behind
+            || ChannelKind::ALL.into_iter().flat_map(of).any(|asked| *asked < self.first)
+    }
+
+    /// Whether it has only whole answers, and those to the subscriptions of its waiting messages.
+    pub(super) fn takes_messages(&self) -> bool {
+        !self.is_within_answer() && self.messages.behind <= self.first
     }
 
     /// Whether its next answer is to PUBLISH. As in Redis, that comes before the message itself.
@@ -148,6 +156,19 @@ impl Sessions {
     pub(crate) fn sees_own_node(&self, id: ClientId) -> bool {
         self.channels.scope == PubSubScope::Own
             && self.client(id).is_some_and(|client| client.connection.in_cluster_mode)
+    }
+
+    /// Keeps an answer with a report for the next turn. Its command stays open.
+    #[cold]
+    pub(crate) fn catch_report(&mut self, ticket: Ticket, answer: Vec<u8>) {
+        self.room.take(answer.len());
+        self.channels.reports.push((ticket, answer));
+        self.urgent = true;
+    }
+
+    /// Whether the engine has opened a command that its client has not sent.
+    pub(crate) fn is_made_up(&mut self, ticket: Ticket) -> bool {
+        self.slot(ticket).is_some_and(|slot| slot.command.is_none())
     }
 
     /// Subscribes the client of a command. Returns whether that is new.
@@ -225,7 +246,7 @@ impl Sessions {
     /// answer to its SUBSCRIBE, and not in the middle of an answer. Once a turn has delivered
     /// `most` bytes, further subscribers are closed instead, so that they notice the loss.
     pub(crate) fn deliver(&mut self, published: &Published<'_>, most: usize, out: &mut Outputs) {
-        let Published { shard, channel, message, .. } = *published;
+        let Published { shard, event, channel, message, .. } = *published;
         let is_shared = self.channels.shared.takes([channel, message]);
         let mut shared = None;
         let skips_cluster_mode =
@@ -239,10 +260,12 @@ impl Sessions {
             let mut encoded = [Vec::new(), Vec::new()];
             for id in clients {
                 let client = self.clients[id.0 as usize].as_mut().expect("it has subscribed");
-                let asked = client.connection.subscriptions.of(kind);
+                let asked = client.connection.subscriptions.of(kind)[pattern.unwrap_or(channel)];
+                // PUBLISH may count a subscription before its answer. Nothing counts for an event.
+                let is_early_event = asked >= client.first && event != EventPlace::default();
                 if client.closing
                     || skips_cluster_mode && client.connection.in_cluster_mode
-                    || asked[pattern.unwrap_or(channel)] >= client.first
+                    || is_early_event
                 {
                     continue;
                 }
@@ -267,7 +290,8 @@ impl Sessions {
                 let own = bytes.len() + if is_shared { REFERENCE_BYTES } else { 0 };
                 self.channels.delivered += own;
                 self.room.take(own);
-                let waits = client.is_within_answer() || client.is_publishing();
+                client.messages.behind = client.messages.behind.max(asked + 1);
+                let waits = !client.takes_messages() || client.is_publishing();
                 client.put_message((bytes, shared.as_ref()), waits, &mut out.replies);
             }
         }

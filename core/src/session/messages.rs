@@ -46,6 +46,8 @@ pub(super) struct Messages {
     /// Those that wait until the client has a whole answer, and their shared parts.
     pub(super) waiting: Vec<u8>,
     parts: Vec<SharedPart>,
+    /// They also wait for the answers to the commands with lower numbers: their subscriptions.
+    pub(super) behind: u64,
     /// One for each shared part, here or in the driver, oldest first. And the sum of their bytes.
     claims: VecDeque<Arc<Claim>>,
     claimed: usize,

@@ -477,7 +477,10 @@ impl Sessions {
                 return self.caught.push((ticket, core::mem::take(&mut self.lost)));
             }
             // Without the answer of a leader, a client would not know what it is subscribed to.
-            client.closing |= gather.lacks_leader();
+            if gather.lacks_leader() {
+                client.closing = true;
+                client.messages.behind = u64::MAX;
+            }
             let spare = self.room.spare();
             let counts = (&mut self.tally, &mut self.room);
             client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(spare, out));

@@ -9,6 +9,7 @@ pub(crate) const ENGINE: ClientId = ClientId(u32::MAX);
 // Their numbers, which stand in a ticket for the generation of a client. That of a copier is its
 // partition, which is never partition 0.
 const POP: u32 = 0;
+const PUBLISHER: u32 = u32::MAX - 8;
 const UNANSWERED: u32 = u32::MAX - 2;
 const CENSUS: u32 = u32::MAX - 1;
 const RESHARD_PAUSE: u32 = u32::MAX;
@@ -18,6 +19,8 @@ const RESHARD_PAUSE: u32 = u32::MAX;
 pub(crate) enum Sender {
     /// It takes an element on behalf of a blocked client, or puts one back.
     Pop,
+    /// It sends messages on behalf of clients and their scripts.
+    Publisher,
     /// It counts the keys of other nodes, for INFO.
     Census,
     /// The reply does not matter.
@@ -34,6 +37,7 @@ impl Sender {
     pub(crate) fn of(ticket: Ticket) -> Option<Self> {
         (ticket.client == ENGINE).then_some(match ticket.generation {
             POP => Self::Pop,
+            PUBLISHER => Self::Publisher,
             CENSUS => Self::Census,
             UNANSWERED => Self::Unanswered,
             RESHARD_PAUSE => Self::ReshardPause,
@@ -45,6 +49,7 @@ impl Sender {
     pub(crate) fn ticket(self, sequence: u64) -> Ticket {
         let generation = match self {
             Self::Pop => POP,
+            Self::Publisher => PUBLISHER,
             Self::Census => CENSUS,
             Self::Unanswered => UNANSWERED,
             Self::ReshardPause => RESHARD_PAUSE,

@@ -107,7 +107,6 @@ fn create(wanted: &Init) -> Result<(), Failure> {
         partitions: wanted.partitions,
         first_port: wanted.first_port,
         founders: wanted.hosts.len(),
-        is_for_balancer: true,
     })?;
     plan.set_certificate_days(wanted.days)?;
     plan.add(&wanted.hosts, &wanted.zones)?;

@@ -354,9 +354,9 @@ Own {
     /// costs only its own keys. This takes memory, and slows down the creation of keys
     ordered_keyspaces: KeyspaceSet = KeyspaceSet::default() => "none",
         env "DRIFTLESS_ORDERED_KEYSPACES", value "0-15";
-    /// Whose keyspace notifications and subscribers the cluster-port shows: all, or own for those
-    /// of this node, as in Redis Cluster
-    cluster_pubsub: PubSubScope = PubSubScope::All,
+    /// Whose keyspace notifications and subscribers the cluster-port shows: own for those of this
+    /// node, as in Redis Cluster, or all
+    cluster_pubsub: PubSubScope = PubSubScope::Own,
         env "DRIFTLESS_CLUSTER_PUBSUB", value "SCOPE";
     /// Let replicas answer READONLY clients on the cluster-port too, within max-staleness-ms
     cluster_stale_reads: bool = flags.max_staleness_ms.is_some()
@@ -370,9 +370,9 @@ Own {
     /// nodes, except on the cluster-port
     cluster_wide_clients: bool = true,
         env "DRIFTLESS_CLUSTER_WIDE_CLIENTS", value "BOOL";
-    /// Send no MOVING when this node is drained and stops. Use it behind a load balancer, which
-    /// that notification would lead clients around
-    withhold_moving: bool = false,
+    /// Send no MOVING when this node is drained and stops. That notification would lead clients
+    /// around a load balancer
+    withhold_moving: bool = true,
         env "DRIFTLESS_WITHHOLD_MOVING", value "BOOL";
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),

@@ -180,7 +180,7 @@ impl Clients<'_> {
         }
         let since = machines.now.saturating_sub(NOTICES);
         let is_disturbed =
-            (0..machines.nodes.len()).any(|other| !is_calm(node, other, since, machines));
+            |node| (0..machines.nodes.len()).any(|other| !is_calm(node, other, since, machines));
         let neighbours = self.connections.clients.iter().filter(|it| it.node == node);
         let mut pending = neighbours.flat_map(|it| &it.pending).filter_map(|it| it.sent.spec);
         let crowds = &self.connections.harm.crowds;
@@ -193,7 +193,8 @@ impl Clients<'_> {
             node,
             is_killing: pending.any(|spec| spec.name == "client|kill"),
             idle: self.longest_since(state.answered_at),
-            is_disturbed,
+            is_disturbed: is_disturbed(node),
+            is_cluster_disturbed: (0..machines.nodes.len()).any(is_disturbed),
             has_missed_node: self.has_missed_node(node, since),
             lacks_majority: machines.partitions().any(|id| lacks_majority(id, machines)),
             has_stranded_events: machines.partitions().any(|id| strands_events(id, machines)),

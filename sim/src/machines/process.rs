@@ -92,6 +92,9 @@ impl Machines {
     pub(crate) fn client_settings(&self, node: usize, options: &Options) -> Option<ClientSettings> {
         let chance = &mut self.chance_of_run(node, stream::CLIENT_SETTINGS, options);
         let mut settings = options.settings_differ.then(|| clients::draw(chance, options));
+        if options.sends_moving {
+            settings.get_or_insert_default().withhold_moving = false;
+        }
         // The model knows only the replies of one node.
         if options.workload.modelled > 0 {
             settings.get_or_insert_default().cluster_wide_clients = false;

@@ -96,6 +96,7 @@ const CLUSTER: &[Row] = &[
     row!("reads", reads),
     row!("fsync", fsync),
     row!("settings_differ", settings_differ),
+    row!("sends_moving", sends_moving),
     row!("few_peers", few_peers),
     row!("older_node", older_node),
     row!("first_level", first_level),

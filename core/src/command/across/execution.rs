@@ -19,7 +19,7 @@ use crate::command::long::keys_of;
 use crate::command::operation::{SEALED, names_its_keys};
 use crate::command::scope::Scope;
 use crate::command::scripts::{
-    Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, Yield,
+    Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, ScriptReport, Yield,
 };
 use crate::command::search::FT_SEARCH;
 use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
@@ -117,6 +117,7 @@ struct Attempt {
     call: Option<(Command, Option<Pending>)>,
     published: Vec<Publication>,
     returned: ReturnedMessages,
+    report: ScriptReport,
 }
 
 impl Execution {
@@ -328,7 +329,8 @@ impl Execution {
             }
         }
         loop {
-            let Attempt { script, texts, call, published, returned, .. } = &mut self.attempt;
+            let Attempt { script, texts, call, published, returned, report, .. } =
+                &mut self.attempt;
             let running = script.as_mut().expect("it has begun");
             if let Some((command, pending)) = call {
                 *pending = pending.take().or_else(|| spread(command, probe, rounds));
@@ -348,6 +350,7 @@ impl Execution {
                 Yield::Calls(command) => self.admit(command, rounds, host.suspects)?,
                 Yield::Ended(reply) => {
                     running.report_calls(host.interpreter);
+                    running.report(report, published);
                     let is_followed =
                         self.commands.get(place + 1).is_some_and(|it| it.spec.runs_script());
                     *texts = script
@@ -375,9 +378,10 @@ impl Execution {
 
     /// A script has ended. What it leaves behind stays in memory until the decision.
     fn count_reply(&mut self, bytes: usize, rounds: &mut Rounds) {
-        let Attempt { reply_bytes, published, .. } = &mut self.attempt;
+        let Attempt { reply_bytes, published, report, .. } = &mut self.attempt;
         *reply_bytes += bytes;
-        let messages = || published.iter().map(|it| it.command.len()).sum::<usize>();
+        let messages =
+            || report.memory() + published.iter().map(|it| it.command.len()).sum::<usize>();
         if *reply_bytes > rounds.terms.most {
             rounds.hold(*reply_bytes);
         } else if self.form == Form::Pipeline
@@ -476,6 +480,7 @@ impl Execution {
             return Err(self.fail(MALFORMED));
         }
         self.attempt.returned.put(reply);
+        self.attempt.report.put(reply);
         published.append(&mut self.attempt.published);
         Ok(bytes)
     }

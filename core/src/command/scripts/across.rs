@@ -12,6 +12,7 @@ use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::functions::Described;
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::publish::Publication;
+use crate::command::scripts::report::ScriptReport;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::texts::{Sha, Shelf};
 use crate::command::transaction::Queued;
@@ -102,6 +103,15 @@ impl ScriptAcross {
     /// Bytes of its Lua heap and its messages.
     pub(in crate::command) fn heap(&self) -> usize {
         self.script.heap() as usize + self.budget.claimed()
+    }
+
+    /// Adds its reads and messages to the report, once it has ended.
+    pub(in crate::command) fn report(
+        &self,
+        report: &mut ScriptReport,
+        published: &mut Vec<Publication>,
+    ) {
+        self.script.report(report, published);
     }
 
     /// Passes its calls on, once it has ended.

@@ -31,6 +31,7 @@ use crate::command::scripts::constant;
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::publish::{Publication, publish};
 use crate::command::scripts::redis_table::raise;
+use crate::command::scripts::report::{Reported, ScriptReport};
 use crate::command::scripts::script::MOST_MEMORY;
 use crate::command::scripts::shebang::Flags;
 use crate::command::scripts::twin::Originals;
@@ -42,10 +43,10 @@ use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{Queued, may_join};
 use crate::command::{exceeds_level, keyspaces_of, refuses_locked, restoring_modules};
-use crate::ids::Keyspace;
+use crate::ids::{Key, Keyspace};
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
-use crate::store::Store;
+use crate::store::{KeySet, Store};
 use crate::time::WallTime;
 
 /// The largest buffer of a call that the next call reuses.
@@ -175,6 +176,9 @@ pub(super) struct Caller {
     pub(super) clock: Clock,
     pub(super) log: CallLog,
     pub(super) detour: Detour,
+    /// For a tracking client: the keys that it has read, and their memory.
+    reads: KeySet,
+    read_bytes: usize,
     /// The keys that the present call has added to the journal.
     saved: usize,
     /// The bound of the reply to one call.
@@ -206,6 +210,8 @@ impl Caller {
             clock,
             log: CallLog::default(),
             detour: Detour::default(),
+            reads: KeySet::new(),
+            read_bytes: 0,
             saved: 0,
             most_answered: MOST_MEMORY,
             places: ArgsBuffer::with_capacity(USUAL_WORDS),
@@ -226,6 +232,26 @@ impl Caller {
         if self.envelope.level >= Level::RELEASE_0_6 {
             self.most_answered = most_heap;
         }
+    }
+
+    /// The script has ended. Reports its reads, and takes the messages that go the same way.
+    pub(super) fn report(&self, report: &mut ScriptReport, published: &mut Vec<Publication>) {
+        for (keyspace, name) in &self.reads {
+            report.add(Reported::Read(Key { keyspace: *keyspace, name }));
+        }
+        if self.envelope.level >= Level::RELEASE_0_8 && !self.envelope.returns_messages {
+            published.drain(..).for_each(|it| report.add(Reported::Message(&it.command)));
+        }
+    }
+
+    /// Notes the keys of a read. They have the same limit as the heap.
+    fn note_reads(&mut self, spec: &Spec, args: &Args<'_>) -> Result<(), Halt> {
+        for key in keys_of(spec, args, self.keyspace) {
+            if self.reads.insert((key.keyspace, key.name.to_vec())) {
+                self.read_bytes += key.name.len() + 4 * VALUE_BYTES;
+            }
+        }
+        if self.read_bytes > self.most_answered { Err(Halt::Memory) } else { Ok(()) }
     }
 
     pub(super) fn most_steps(&self) -> u64 {
@@ -356,6 +382,9 @@ impl Caller {
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<usize, Failed> {
+        if self.envelope.reports_reads && matches!(spec.run, run::Run::Read(_)) {
+            self.note_reads(spec, args)?;
+        }
         if let Access::Across { exchange, .. } = access {
             return self.call_across(spec, args, exchange, reply).map(|()| 0);
         }

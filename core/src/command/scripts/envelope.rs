@@ -6,7 +6,7 @@
 //! | bytes | content |
 //! |---|---|
 //! | 1 | bit 0: a trial; 1: it may move; 2: a node is full; 3: it has a guard; 4: it may leave |
-//! | | 5: it returns its messages |
+//! | | 5: it returns its messages; 6: it reports the keys that it reads |
 //! | 1 | the level of the cluster |
 //! | 8 | the most steps |
 //! | 10 or more, 4 | the partitioning, and the partition |
@@ -26,6 +26,7 @@ use crate::ring::Level;
 const HAS_GUARD: u8 = 8;
 const MAY_LEAVE: u8 = 16;
 const RETURNS_MESSAGES: u8 = 32;
+const REPORTS_READS: u8 = 64;
 
 /// The circumstances of a run.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +44,8 @@ pub(crate) struct Envelope<'a> {
     pub(crate) may_leave: bool,
     /// Whether its messages go back with the reply to its transaction.
     pub(crate) returns_messages: bool,
+    /// Whether its client tracks keys. This needs the level of release 0.8.
+    pub(crate) reports_reads: bool,
     /// Commands of higher levels are unknown to the script.
     pub(crate) level: Level,
     pub(crate) steps: u64,
@@ -71,6 +74,7 @@ impl<'a> Envelope<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128 + self.user.len() + self.rules.len());
         let flags = [
+            self.reports_reads,
             self.returns_messages,
             self.may_leave,
             self.guard.is_some(),
@@ -99,6 +103,7 @@ impl<'a> Envelope<'a> {
             is_full: flags & 4 != 0,
             may_leave: flags & MAY_LEAVE != 0,
             returns_messages: flags & RETURNS_MESSAGES != 0,
+            reports_reads: flags & REPORTS_READS != 0,
             level: Level(reader.u8()?),
             steps: reader.u64()?,
             partitioning: Partitioning::take(&mut reader)?,

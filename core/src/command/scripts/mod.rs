@@ -7,6 +7,7 @@
 //! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
 //! * `call_log`: its calls, for operators. `constant`: replies that must not depend on a node.
 //! * `clock`: the time that a run sees. `publish`: its messages.
+//! * `report`: what it leaves to the engine of its client.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
 //! * `twin`: a second run of such an operation, for a reply that had no room.
 //! * `across`: a run at the coordinator, on the keys of several partitions.
@@ -28,6 +29,7 @@ mod read;
 mod redis_table;
 mod registration;
 mod repeats;
+mod report;
 mod script;
 mod shebang;
 pub(super) mod texts;
@@ -43,6 +45,7 @@ pub(crate) use publish::{Publication, ReturnedMessages};
 pub(crate) use read::ScriptRead;
 pub(super) use repeats::is_via;
 pub(crate) use repeats::{FUNCTION_VIA, via_node};
+pub(crate) use report::{Reported, ScriptReport};
 pub(crate) use script::KILLED;
 pub(super) use texts::clear_scripts;
 pub(crate) use texts::{MOST_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};

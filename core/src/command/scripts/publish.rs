@@ -1,7 +1,7 @@
 //! PUBLISH and SPUBLISH in a script. The message leaves once the script has ended.
 //!
-//! If its transaction has a PUBLISH of its own, all messages have to leave from one engine, or they
-//! could pass each other. So those of the scripts return to the engine of the client.
+//! Messages return to the engine of the client in a [report](super::report). If the transaction has
+//! a PUBLISH of its own, they need their places among its commands, and are [`ReturnedMessages`].
 
 use alloc::vec::Vec;
 

@@ -1,5 +1,6 @@
 //! A script as a read: `EVAL_RO`, `FCALL_RO`, and the trial of any other script.
 
+use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::long_call::Detour;
@@ -7,6 +8,7 @@ use crate::command::run::{Found, Outcome, Reading};
 use crate::command::scripts::calls::Access;
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::interpreter::Interpreter;
+use crate::command::scripts::report::ScriptReport;
 use crate::command::scripts::script::{KILLED, Progress, Script};
 use crate::command::scripts::steps_of_turn;
 use crate::command::transaction::Queued;
@@ -76,7 +78,8 @@ impl ScriptRead {
         let access = &mut Access::Read { store, reading };
         let steps = &mut steps_of_turn(limits.write_steps);
         script.detour().begin_turn(limits.steps, limits.write_steps);
-        reply.bounded(|reply| match script.resume(steps, access, reply) {
+        let mut report = ScriptReport::default();
+        let outcome = reply.bounded(|reply| match script.resume(steps, access, reply) {
             Progress::Paused => Outcome::Long,
             Progress::Overdue => Outcome::Overdue,
             Progress::HandedBack(retry) => {
@@ -87,9 +90,12 @@ impl ScriptRead {
             _ if reply.is_full() && reply.most() < limits.result_bytes => Outcome::Done,
             Progress::Ended | Progress::Aborted => {
                 script.report_calls(interpreter);
+                script.report(&mut report, &mut Vec::new());
                 Outcome::Done
             }
-        })
+        });
+        report.put(reply);
+        outcome
     }
 
     /// The way of its long calls, once it has had a turn.

@@ -15,8 +15,10 @@ use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::functions::Described;
 use crate::command::scripts::heaps::heap_limit;
 use crate::command::scripts::interpreter::{Compiled, Interpreter, Source};
+use crate::command::scripts::publish::Publication;
 use crate::command::scripts::redis_table::Function;
 use crate::command::scripts::registration::register;
+use crate::command::scripts::report::ScriptReport;
 use crate::command::scripts::shebang::Complaint;
 use crate::command::scripts::texts::{Sha, Shelf, text_of};
 use crate::command::scripts::values::{Allowance, ResultWriter, TooLarge};
@@ -178,6 +180,11 @@ impl Script {
     /// Passes its calls on, once it has ended.
     pub(super) fn report_calls(&mut self, interpreter: &mut Interpreter) {
         interpreter.calls.append(self.caller.log.take());
+    }
+
+    /// See [`Caller::report`].
+    pub(super) fn report(&self, report: &mut ScriptReport, published: &mut Vec<Publication>) {
+        self.caller.report(report, published);
     }
 
     /// Counts steps for work elsewhere: `steps_for` gets its limit, and returns their number.

@@ -24,6 +24,7 @@ use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::publish::{Publication, ReturnedMessages};
+use crate::command::scripts::report::ScriptReport;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::twin::Originals;
 use crate::command::scripts::{STEPS_AN_ITEM, has_script, steps_of_turn};
@@ -58,6 +59,7 @@ pub(crate) struct ScriptWrite {
     place: usize,
     answers: Vec<u8>,
     returned: ReturnedMessages,
+    report: ScriptReport,
     /// What those answers have left of the bound, if the transaction has no script.
     bound: Option<Bound>,
     /// Runs the commands outside of scripts.
@@ -162,6 +164,8 @@ impl ScriptWrite {
         if let Err(retry) = done {
             self.effects.published.clear();
             retry.put(reply);
+        } else {
+            self.report.put(reply);
         }
         // The leader may have looked for an element while a script had taken it. So undone writes
         // count too.
@@ -291,7 +295,10 @@ impl ScriptWrite {
                 return Err(retry);
             }
             Progress::Aborted => store.undo_journal(rollback_of(command)),
-            Progress::Ended => self.effects.published.append(&mut published),
+            Progress::Ended => {
+                script.report(&mut self.report, &mut published);
+                self.effects.published.append(&mut published);
+            }
             Progress::Overdue => unreachable!("a write knows only the time of the log"),
         }
         Ok(())

@@ -47,7 +47,7 @@ use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::memory::report;
 use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::parked::{ParkedCommands, across, blocking, census, spanning};
-use crate::engine::clients::pubsub::audience;
+use crate::engine::clients::pubsub::{audience, publishers};
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
 use crate::engine::clients::route::{cluster_mode, departed};
@@ -90,6 +90,7 @@ pub(super) struct Clients {
     pub(super) departed: departed::Departed,
     scripts: Scripts,
     pub(super) audience: audience::AudienceReports,
+    publishers: publishers::Publishers,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -134,6 +135,7 @@ impl Clients {
             departed: departed::Departed::default(),
             scripts: Scripts::default(),
             audience: <_>::default(),
+            publishers: <_>::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -190,6 +192,7 @@ impl Clients {
     /// At each heartbeat.
     pub(super) fn tick(&mut self, context: &mut Context<'_>) {
         self.audience.tick(context);
+        context.tick_receipts();
         self.delays.tick(context);
         self.everywhere.tick();
         self.sentinel.announce(&self.router, &self.settings, context);
@@ -357,6 +360,7 @@ impl Clients {
             Scope::Subscribe(_) | Scope::Unsubscribe(_) => {
                 self.change_subscriptions(asked, partitions, context);
             }
+            Scope::Publish => self.publish(asked, partitions, context),
             Scope::Scan => {
                 self.parked.scans.begin(asked, context);
                 self.router.route(asked, partitions, context);
@@ -427,7 +431,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
             && !connection.withheld.stale_reads
             && connection.tracking.is_none()
             && connection.transaction.is_none()
-            && spec.id != WATCH,
+            && !matches!(spec.id, WATCH | command::IDLETIME),
     }
 }
 

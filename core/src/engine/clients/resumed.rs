@@ -23,6 +23,11 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        if !context.sessions.channels.reports.is_empty() {
+            for (ticket, answer) in core::mem::take(&mut context.sessions.channels.reports) {
+                self.take_script_report(ticket, &answer, partitions, context);
+            }
+        }
         if context.sessions.has_caught() {
             self.take_caught(partitions, context);
         }
@@ -48,7 +53,7 @@ impl Clients {
     #[cold]
     fn take_caught(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         for (ticket, reply) in context.sessions.take_caught() {
-            let Self { parked, router, users, resharding, refusals, .. } = self;
+            let Self { parked, router, users, resharding, refusals, publishers, .. } = self;
             match Sender::of(ticket) {
                 None => {
                     let parts = Parts { router, users, resharding };
@@ -59,6 +64,9 @@ impl Clients {
                     }
                 }
                 Some(Sender::Pop) => parked.blocked.take_popped(ticket.sequence, &reply, context),
+                Some(Sender::Publisher) => {
+                    publishers.take_reply((ticket.sequence, &reply), router, partitions, context);
+                }
                 Some(Sender::Census) => parked.census.take_answer(ticket, &reply),
                 Some(Sender::Unanswered) => {}
                 Some(Sender::ReshardPause) => resharding.take_count(ticket, &reply),

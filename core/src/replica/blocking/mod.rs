@@ -63,6 +63,8 @@ pub(crate) struct Blocked {
     /// The questions of each engine with clients.
     series: BTreeMap<(NodeId, EngineId), Series>,
     pub(super) claims: Claims,
+    /// While the leader takes a write that it has held back: when that has arrived.
+    pub(super) held_since: Option<Instant>,
     looks: idle::Looks,
     /// Bytes for the clients of other nodes.
     for_others: usize,
@@ -168,8 +170,9 @@ impl Blocked {
     /// elsewhere, so those here are offered again after the entry at `index`.
     pub(super) fn end_offers_across(&mut self, keys: LockSet<'_>, index: Index) {
         for name in self.told_across.extract_if(.., |name| keys.covers(name)) {
+            let remaining = self.claims.end_across(&name);
             for queue in self.queues.get_mut(&name).into_iter().flat_map(BTreeMap::values_mut) {
-                queue.told = 0;
+                queue.told = queue.told.min(remaining);
             }
             self.writes.push_back(Write { index, name, takes: false });
         }
@@ -275,22 +278,51 @@ impl Blocked {
         names
     }
 
-    /// Takes a client out of the queues, because it gets an offer. Later commands wait for the
-    /// client if it `claims` the element.
-    fn offer(&mut self, key: Key<'_>, waiter: Waiter, claims: bool, now: Instant) {
-        let until = now.plus(PATIENCE);
-        if self.waits[&waiter].is_across {
-            self.told_across.insert(key.name.to_vec());
-        } else if claims {
-            let covers = self.reach(core::iter::once(&self.waits[&waiter]));
-            self.claims.add_offer(waiter, until, key.name, covers);
+    /// Takes a client out of the queues, because it gets an offer. If a write that has arrived at
+    /// `pushed_at` has brought the element, the client claims that, and waits for its turn.
+    fn offer(
+        &mut self,
+        base: &Base,
+        (key, waiter): (Key<'_>, Waiter),
+        pushed_at: Option<Instant>,
+        context: &mut Context<'_>,
+    ) {
+        let wait = &self.waits[&waiter];
+        if let Some(pushed_at) = pushed_at {
+            let has_blocked = wait.rank.term != base.raft.term() || wait.rank.since <= pushed_at;
+            let covers = self.reach((!wait.is_across).then_some(wait).into_iter());
+            self.claims.add_offer(waiter, has_blocked, key.name, covers);
+            // The element goes to another client if this one leaves before its turn.
+            self.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
+        } else {
+            self.begin_turn(base.id, (waiter, key.name.to_vec(), wait.is_across), context);
         }
         let queue = self.queues.get_mut(key.name).and_then(|queues| queues.get_mut(&key.keyspace));
-        let queue = queue.expect("the client waits in it");
-        queue.told += 1;
-        queue.told_until = until;
-        self.told.push_back((until, key.name.to_vec()));
+        queue.expect("the client waits in it").told += 1;
         self.remove(waiter);
+    }
+
+    /// Tells a client of its offer, whose time limit begins now.
+    fn begin_turn(
+        &mut self,
+        partition: PartitionId,
+        (waiter, name, is_across): (Waiter, Vec<u8>, bool),
+        context: &mut Context<'_>,
+    ) {
+        let until = context.now.mono.plus(PATIENCE);
+        for queue in self.queues.get_mut(&name).into_iter().flat_map(BTreeMap::values_mut) {
+            queue.told_until = until;
+        }
+        self.told_across.extend(is_across.then(|| name.clone()));
+        self.told.push_back((until, name));
+        self.tell(partition, waiter, context);
+    }
+
+    /// Tells the clients whose turn has come.
+    fn begin_turns(&mut self, partition: PartitionId, context: &mut Context<'_>) {
+        for turn in self.claims.take_turns(context.now.mono.plus(PATIENCE)) {
+            self.begin_turn(partition, turn, context);
+        }
     }
 
     /// Tells the engine of a client that its command can run.
@@ -377,9 +409,11 @@ impl Blocked {
             self.claims.cancel(|other| other == waiter);
             return self.remove(waiter);
         };
-        if self.claims.has_offer_to(waiter) {
+        match self.claims.is_told(waiter) {
             // Its engine has begun a new series, and so ignores the first answer.
-            return self.tell(base.id, waiter, context);
+            Some(true) => return self.tell(base.id, waiter, context),
+            Some(false) => return,
+            None => {}
         }
         let mut names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
         let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());

@@ -10,6 +10,7 @@ use crate::context::{Context, Request};
 use crate::ids::{Key, Keyspace};
 use crate::replica::base::Base;
 use crate::store::{Content, Stream, Type};
+use crate::time::Instant;
 
 impl Blocked {
     /// Whether a command could see or change an element that a woken client is about to take. A
@@ -37,7 +38,7 @@ impl Blocked {
     }
 
     /// A write has joined the batch. Claims its elements for the clients that wait. The clients of
-    /// a push are told at once, since their writes can only come behind it in the log.
+    /// a push are told in this turn, since their writes can only come behind it in the log.
     #[inline]
     pub(in crate::replica) fn wake_clients(
         &mut self,
@@ -54,12 +55,12 @@ impl Blocked {
             let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
             self.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
         }
+        let arrived = self.held_since.unwrap_or(context.now.mono);
         command::uses(spec, keyspace, args, |one| match one {
             Use::Adds(key, kind, count) if self.woken(base, key, kind, context).is_some() => {
                 for _ in 0..count {
                     let Some(waiter) = self.first(key, kind) else { break };
-                    self.offer(key, waiter, true, context.now.mono);
-                    self.tell(base.id, waiter, context);
+                    self.offer(base, (key, waiter), Some(arrived), context);
                 }
             }
             one => self.claim_added(base, one, context),
@@ -79,7 +80,8 @@ impl Blocked {
             let waits = self.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
             let index = base.batch_index();
             let covers = self.reach(waits);
-            self.claims.add_write(index, key.name, covers);
+            let arrived = self.held_since.unwrap_or(context.now.mono);
+            self.claims.add_write(index, arrived, key.name, covers);
         }
     }
 
@@ -126,20 +128,24 @@ impl Blocked {
             return;
         }
         let claimed = self.claims.advance(base.applied, context.now.mono);
+        self.begin_turns(base.id, context);
         for name in self.changed(base.applied, context.now.mono) {
-            let claims = claimed.contains(&name);
+            let pushed_at = claimed.get(&name).copied();
             // Clients that came after the elements wait for those that came before.
-            let is_open = claims || !self.claims.has_offer(&name);
+            let is_open = pushed_at.is_some() || !self.claims.has_offer(&name);
             let keyspaces: Vec<Keyspace> =
                 self.queues.get(&name).into_iter().flat_map(BTreeMap::keys).copied().collect();
             for keyspace in keyspaces {
                 let key = Key { keyspace, name: &name };
                 self.serve_readers(base, key, context);
                 if is_open {
-                    self.serve_key(base, key, claims, context);
+                    self.serve_key(base, key, pushed_at, context);
                 }
             }
             self.drop_unused(&name);
+        }
+        if !claimed.is_empty() {
+            self.begin_turns(base.id, context);
         }
         self.serve_claimers(base, context);
     }
@@ -165,7 +171,13 @@ impl Blocked {
     }
 
     /// Tells as many clients as a key has elements.
-    fn serve_key(&mut self, base: &Base, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
+    fn serve_key(
+        &mut self,
+        base: &Base,
+        key: Key<'_>,
+        pushed_at: Option<Instant>,
+        context: &mut Context<'_>,
+    ) {
         let Some(Content::Items(items)) = live_content(base, key, context) else { return };
         let told = self.queue(key).map_or(0, |queue| queue.told);
         let kind = items.value_type();
@@ -174,8 +186,7 @@ impl Blocked {
         }
         for _ in told..items.len() {
             let Some(waiter) = self.first(key, kind) else { return };
-            self.offer(key, waiter, claims, context.now.mono);
-            self.tell(base.id, waiter, context);
+            self.offer(base, (key, waiter), pushed_at, context);
         }
     }
 }

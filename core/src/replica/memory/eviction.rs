@@ -4,12 +4,13 @@
 //! **Invariant: only an operation of the log evicts, and only the versions that it names.** So
 //! replicas stay equal, and a key that was written after the choice stays.
 //!
-//! Only the leader has a table of accesses. Followers send it those that they serve.
+//! Only the leader has a table of accesses. Followers send it those that they serve. Without LRU or
+//! LFU, that begins with the first OBJECT IDLETIME: the leader then asks by an empty list.
 
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, put_u32};
-use crate::command::{self, CommandId};
+use crate::command::{self, CommandId, IDLETIME};
 use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
@@ -21,11 +22,11 @@ use crate::replica::read::touched::Touched;
 use crate::replica::snapshot::backup::Holds;
 use crate::replica::transactions::participant::Participant;
 use crate::resp::Reply;
-use crate::room::Occupancy;
+use crate::ring::Level;
+use crate::room::{Occupancy, Policy};
 use crate::store::Store;
 use crate::time::Instant;
 
-const IDLETIME: CommandId = CommandId::named("object|idletime");
 const FREQ: CommandId = CommandId::named("object|freq");
 
 /// A follower sends its accesses with each measurement, or once they have this many bytes.
@@ -38,6 +39,8 @@ pub(crate) struct Eviction {
     round: Round,
     /// At a follower under LRU or LFU: the hashes of the accesses that its leader lacks.
     untold: Option<Vec<u8>>,
+    /// Whether a client has asked a leader of the partition for an idle time.
+    has_idle_times: bool,
     /// The last entry that evicts.
     last: Index,
     /// The report that has caused that entry.
@@ -99,7 +102,8 @@ impl Eviction {
         self.tell_accesses(base, context);
         let leads = base.raft.leads();
         let context = &*context;
-        self.untold = (!leads && leader_wants_accesses(base, context)).then(Vec::new);
+        let is_wanted = self.has_idle_times || leader_wants_accesses(base, context);
+        self.untold = (!leads && is_wanted).then(Vec::new);
         // A new partition of a resharding has to mirror the old ones.
         if !leads || !context.partitioning.has(base.id) {
             self.victims.follow(core::iter::empty(), &base.store, context);
@@ -108,7 +112,8 @@ impl Eviction {
         }
         let nodes = context.ring.row(base.id).nodes();
         let rooms = nodes.filter_map(|node| Some((node, context.peers.rooms.of(node)?)));
-        let policies = rooms.clone().map(|(_, room)| room.policy);
+        let for_idle_times = self.has_idle_times.then_some(Policy::AllKeysLru);
+        let policies = rooms.clone().map(|(_, room)| room.policy).chain(for_idle_times);
         self.victims.follow(policies, &base.store, context);
         let demands = rooms.filter(|(_, room)| room.excess() > 0).map(|(node, room)| Demand {
             bytes: eviction_choice::demanded(&base.store, room),
@@ -264,12 +269,27 @@ impl Eviction {
         }
     }
 
-    /// Takes the accesses that a follower has served.
+    /// At each heartbeat: a leader that keeps idle times asks its followers for their accesses.
+    pub(in crate::replica) fn ask_followers(&self, base: &Base, context: &mut Context<'_>) {
+        if self.has_idle_times && base.raft.leads() {
+            let me = context.config.node;
+            let followers = context.ring.row(base.id).nodes().filter(|it| *it != me);
+            for node in followers.filter(|it| context.peers.alive(*it)) {
+                message::send(&mut context.out.sends, node.0, &Message::Accesses(base.id, &[]));
+            }
+        }
+    }
+
+    /// Takes the accesses that a follower has served, or the request of a leader for them.
     pub(crate) fn on_accesses(
         &mut self,
         hashes: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        if hashes.is_empty() {
+            self.has_idle_times = true;
+            self.untold.get_or_insert_default();
+        }
         self.victims.hear(hashes, context)
     }
 
@@ -285,6 +305,13 @@ impl Eviction {
         context: &mut Context<'_>,
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
+        // Followers of an earlier level would not report their reads.
+        if spec.id == IDLETIME && base.raft.leads() && context.ring.level() >= Level::RELEASE_0_8 {
+            self.has_idle_times = true;
+            if self.victims.accesses.is_none() {
+                self.victims.follow(core::iter::once(Policy::AllKeysLru), &base.store, context);
+            }
+        }
         let warms = command::counts_as_access(spec);
         if warms && !spec.is_plain {
             self.note_accesses(base, request, context);

@@ -11,7 +11,7 @@
 //! * Messages from one node to another have numbers, and heartbeats tell the last one. A node that
 //!   lacks a message closes its subscribers.
 //!
-//! Messages are never sent again. So the latest messages of a leader may be lost if it crashes.
+//! Messages are never sent again. So PUBLISH is answered only once the nodes have confirmed them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -425,6 +425,7 @@ impl Channels {
         context.sessions.room.take(list.sums.len());
         if base.raft.leading_term() == Some(list.term) && self.term == list.term {
             self.take_sums(from, context.config.node, list.number, list.sums)?;
+            context.receipts.note_list(from);
             // The node learns of skipped messages before it has new subscribers to close for them.
             if context.peers.peer(from).is_some_and(|peer| peer.published_told < peer.published) {
                 context.peers.heartbeat_now(from);
@@ -471,7 +472,7 @@ impl Channels {
             let shard = command.spec.name == "spublish";
             let event = EventPlace::default();
             let reached = self.publish(base, shard, event, args.at(1), args.at(2), context);
-            context.answer(base.id, origin, proto, |reply| reply.count(reached));
+            context.answer_publish(base.id, origin, &reached);
             return true;
         }
         let subscribers = &self.subscribers;
@@ -482,7 +483,7 @@ impl Channels {
         true
     }
 
-    /// Sends a message to the subscribers of a channel. Returns how many clients get it.
+    /// Sends a message to the subscribers of a channel. Returns how many each node has.
     pub(super) fn publish(
         &self,
         base: &Base,
@@ -491,30 +492,30 @@ impl Channels {
         channel: &[u8],
         message: &[u8],
         context: &mut Context<'_>,
-    ) -> u64 {
-        let mut reached = 0;
-        let mut nodes = BTreeSet::new();
+    ) -> BTreeMap<NodeId, u64> {
+        let mut reached = BTreeMap::new();
         for (_, counts) in self.subscribers.matching(shard, channel) {
             for (node, count) in counts {
-                reached += u64::from(*count);
-                nodes.insert(*node);
+                *reached.entry(*node).or_default() += u64::from(*count);
             }
         }
         let term = self.term;
         let partition = base.id;
         let number = 0;
         let published = Published { partition, term, number, shard, event, channel, message };
-        if nodes.remove(&context.config.node) {
-            context.pass_on(&published);
-        }
-        for node in &nodes {
-            context.publish(*node, &published);
+        for &node in reached.keys() {
+            if node == context.config.node {
+                context.pass_on(&published);
+            } else {
+                context.publish(node, &published);
+            }
         }
         // An unknown node may have subscribers, too. It notices the gap, and closes them.
-        for peer in context.peers.peers_mut() {
-            let known = self.nodes.get(&peer.node);
-            if known.is_none_or(|known| !known.listed) && !nodes.contains(&peer.node) {
-                peer.published += 1;
+        for at in 0..context.peers.peers().len() {
+            let node = context.peers.peers()[at].node;
+            let known = self.nodes.get(&node);
+            if known.is_none_or(|known| !known.listed) && !reached.contains_key(&node) {
+                context.skip_subscribers(node);
             }
         }
         reached

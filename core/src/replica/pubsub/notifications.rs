@@ -12,7 +12,7 @@
 //!   events: the next one may have applied these entries as a follower. So all subscribers are
 //!   closed at once. When that write ends, this replica may lead again, or have got a snapshot.
 //!
-//! A leader that crashes may take its latest events with it, as with other messages.
+//! A leader that crashes may take its latest events with it, because no reply waits for them.
 
 use alloc::format;
 
@@ -104,7 +104,7 @@ impl Channels {
 
 /// Lets all nodes notice that they have missed events. They hear of it in this turn, because they
 /// close all subscribers that they have by then.
-pub(super) fn lose_events(context: &mut Context<'_>) {
+pub(crate) fn lose_events(context: &mut Context<'_>) {
     context.need_all();
     for peer in context.peers.peers_mut() {
         peer.published += 1;

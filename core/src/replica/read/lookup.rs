@@ -72,7 +72,7 @@ impl Replica {
                 }
             };
         }
-        if self.eviction.tracks_accesses() {
+        if self.eviction.tracks_accesses() || spec.id == command::IDLETIME {
             self.eviction.note_read(&self.base, request, found.get().hits, &mut bytes, context);
         }
         if let Some(date) = self.date(request).filter(|_| error.is_none()) {

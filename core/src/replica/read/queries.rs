@@ -38,7 +38,7 @@ struct WaitingQuery {
     /// The round that confirms the leadership; 0 if the lease held.
     round: u64,
     until: Instant,
-    /// WAIT must count a piece too, since the reply to its transaction may be out already.
+    /// WAIT and PING need a piece too, since the reply to its transaction may be out already.
     piece: Option<AwaitedPiece>,
     /// It is of WAITAOF, and `index` is no entry yet that all replicas sync.
     lacks_sync: bool,
@@ -52,10 +52,15 @@ enum AwaitedPiece {
 }
 
 impl WaitingQuery {
-    /// Whether it asks for changes from a place that its feed has left, so no answer would count.
-    fn is_behind(&self, from: NodeId, query: &Query<'_>, place: Option<u64>) -> bool {
+    /// Whether it asks for changes, and a newer `query` leaves it without use: its feed has left
+    /// that place, or is urgent now.
+    fn is_behind(&self, from: NodeId, query: &Query<'_>) -> bool {
+        let rank = |question: &Question<'_>| match *question {
+            Question::Changes { after, is_urgent, .. } => Some((after, is_urgent)),
+            _ => None,
+        };
         (self.from, self.query.engine, self.query.life) == (from, query.engine, query.life)
-            && matches!(self.query.question, Question::Changes { after, .. } if after < place)
+            && rank(&self.query.question).is_some_and(|own| Some(own) < rank(&query.question))
     }
 }
 
@@ -178,8 +183,8 @@ impl Replica {
         if self.answers_as_follower(&question) && !self.base.is_corrupt() && !is_within {
             return list_users(&self.base, from, query, context);
         }
-        if let Question::Changes { after, .. } = question {
-            self.queries.waiting.retain(|waiting| !waiting.is_behind(from, query, after));
+        if let Question::Changes { .. } = question {
+            self.queries.waiting.retain(|waiting| !waiting.is_behind(from, query));
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
         let full =
@@ -211,11 +216,11 @@ impl Replica {
             // Only eventual replicas have dots.
             Question::Holds(_) => return,
             Question::Backup(_) | Question::Transaction(_) => unreachable!("others answer it"),
-            Question::Changes { asked, after, wants_authors } => {
+            Question::Changes { asked, after, wants_authors, is_urgent } => {
                 if wants_authors {
                     self.authors.want(from, context.now.mono);
                 }
-                (Question::Changes { asked, after, wants_authors }, CHANGES_HOLD)
+                (Question::Changes { asked, after, wants_authors, is_urgent }, CHANGES_HOLD)
             }
         };
         self.keep_query(from, Query { question, ..*query }, hold, context);
@@ -237,8 +242,11 @@ impl Replica {
         let until = context.now.mono.plus(hold);
         let may_be_in_batch = self.base.batch.synced && self.base.store.has_locks();
         let may_lack_piece = self.participant.locks().is_some() || may_be_in_batch;
-        let is_wait = matches!(query.question, Question::Replicas { .. });
-        let piece = (may_lack_piece && is_wait).then_some(AwaitedPiece::Missing);
+        let needs_piece = matches!(
+            query.question,
+            Question::Replicas { .. } | Question::Changes { is_urgent: true, .. }
+        );
+        let piece = (may_lack_piece && needs_piece).then_some(AwaitedPiece::Missing);
         let lacks_sync = query.question.needs_sync() && !context.all_sync();
         let waiting = WaitingQuery { from, query, index, round, until, piece, lacks_sync };
         self.queries.waiting.push(waiting);
@@ -286,7 +294,8 @@ fn serve_query(
         Question::Users { .. } | Question::Changes { .. } if is_within_entry => {
             return false;
         }
-        Question::Changes { asked, after, .. } => {
+        Question::Changes { asked, after, is_urgent, .. } => {
+            let over = over || is_urgent;
             return list_changes(base, waiting.from, &waiting.query, asked, after, over, context);
         }
         Question::Users { .. } => {

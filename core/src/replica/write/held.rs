@@ -339,7 +339,9 @@ impl Replica {
             }
             let command = self.held.remove(0);
             if writes(command.spec) {
+                self.blocked.held_since = Some(command.since);
                 self.accept_write(&command.request(&mut buffer), context);
+                self.blocked.held_since = None;
             } else {
                 self.accept_read(&command.request(&mut buffer), context);
             }

@@ -97,7 +97,6 @@ fn reconstruct(machines: &[Machine]) -> Result<Plan, Failure> {
         partitions: setting("partitions").unwrap_or("1").parse()?,
         first_port: setting("port").unwrap_or("6379").parse()?,
         founders,
-        is_for_balancer: false,
     })?;
     for kind in Kind::ALL {
         if let Some(value) = kind.setting().and_then(setting) {

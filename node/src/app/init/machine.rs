@@ -110,8 +110,6 @@ fn render(plan: &Plan, node: &Node, chosen: Variables) -> String {
     network(&mut file, plan, node);
     security(&mut file, plan);
     backups(&mut file, plan, node);
-    file.explain("On the cluster port, keyspace notifications work as in Redis Cluster.");
-    file.set("cluster-pubsub", &"own");
     file.set("log", &"json");
     file.finish()
 }

@@ -300,7 +300,7 @@ impl Heard {
                 matches && message.at > told && message.answered.is_some() && !message.is_void
             };
             let mut due = self.messages.iter().enumerate().filter(|(_, sent)| concerns(sent));
-            if let Some((number, sent)) = due.find(|(number, sent)| {
+            if let Some((number, sent)) = due.find(|(number, _)| {
                 !subscription.heard.contains(number)
                     && !Excuse::LeaderCrashed.count_if(self.may_be_lost(*number, subscription))
             }) {

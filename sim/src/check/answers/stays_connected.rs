@@ -26,6 +26,10 @@ const OUTAGE: Time = 300 * MS;
 pub(crate) struct StaysConnected {
     clients: BTreeMap<usize, Asked>,
     has_tracked: bool,
+    /// Whether a client has sent the text of a script that publishes.
+    has_publishing_script: bool,
+    /// When a partition last got another leader.
+    elected_at: Option<Time>,
     /// By node: when `CLIENT KILL` last had a victim.
     killed_at: BTreeMap<usize, Time>,
     /// The shortest `timeout` that a client has set.
@@ -79,6 +83,8 @@ pub(crate) struct Surroundings {
     pub(crate) lacks_majority: bool,
     /// Crashes have deposed a leader while a long write held up the events of later entries.
     pub(crate) has_stranded_events: bool,
+    /// Some node has lately been unable to reach another one.
+    pub(crate) is_cluster_disturbed: bool,
     /// The client's node was short of memory for its own clients.
     pub(crate) is_crowded: bool,
     /// Some leader was short of memory for subscriptions and blocked commands.
@@ -91,6 +97,10 @@ impl StaysConnected {
     /// A client sends a command.
     pub(crate) fn sent(&mut self, client: usize, spec: &Spec, words: &[&[u8]]) {
         let has = |word: &str| words.iter().any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
+        let publishes = |word: &&[u8]| {
+            word.contains(&b'(') && word.windows(7).any(|it| it.eq_ignore_ascii_case(b"publish"))
+        };
+        self.has_publishing_script |= words.iter().any(publishes);
         let asked = self.clients.entry(client).or_default();
         match spec.name {
             "quit" => asked.end = true,
@@ -191,6 +201,7 @@ impl StaysConnected {
             let may_fork =
                 known.term < term && (!all_sync || known.term.generation() < term.generation());
             has_gap |= may_fork || known.history < history || known.awaited.1 + OUTAGE <= now;
+            self.elected_at = (known.term < term).then_some(now).or(self.elected_at);
             known.node = node;
             known.term = term;
             known.history = history;
@@ -223,7 +234,13 @@ impl StaysConnected {
     ) -> Option<&'static str> {
         let asked = self.clients.get(&client).cloned().unwrap_or_default();
         let burdens_leader = around.is_leader_crowded && (asked.messages || around.is_blocked);
+        let has_lost_leader = self.elected_at.is_some_and(|at| now <= at + NOTICES)
+            || around.lacks_majority
+            || around.is_cluster_disturbed;
+        // A script has counted the subscribers before its message fails.
+        let may_lack_script_message = self.has_publishing_script && has_lost_leader;
         let has_cause = asked.end
+            || asked.messages && may_lack_script_message
             || around.is_killing
             || self.killed_at.get(&around.node).is_some_and(|at| now <= at + NOTICES)
             || self.idle_limit.is_some_and(|limit| limit <= around.idle)

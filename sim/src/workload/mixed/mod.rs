@@ -13,10 +13,10 @@ mod watchers;
 
 use driftless_core::PartitionId;
 
+use crate::check::Kind;
 use crate::check::one_holder::OneHolder;
 use crate::check::watch_guarantees::WatchedChanges;
 use crate::check::whole_answer::WholeAnswer;
-use crate::check::Kind;
 use crate::connections::Clients;
 use crate::connections::client::Client;
 use crate::machines::Machines;

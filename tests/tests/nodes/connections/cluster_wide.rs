@@ -85,7 +85,7 @@ fn a_target_at_another_node_gets_invalidations_until_the_node_of_its_reader_is_l
 
 #[test]
 fn a_drained_node_names_another_one_unless_it_withholds_moving() {
-    for (flags, is_sent) in [(&[][..], true), (&["--withhold-moving"][..], false)] {
+    for (flags, is_sent) in [(&["--withhold-moving=false"][..], true), (&[][..], false)] {
         let mut cluster = Cluster::start(1, &[]);
         let at = cluster.join(flags);
         ring::settled(&cluster, 0);

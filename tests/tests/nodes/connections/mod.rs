@@ -3,6 +3,7 @@
 mod buffers;
 pub(crate) mod client;
 mod cluster_wide;
+mod delivery;
 mod everywhere;
 mod hang_ups;
 pub(crate) mod limit;

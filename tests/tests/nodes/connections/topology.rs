@@ -38,7 +38,7 @@ fn all_nodes_send_clients_to_the_advertised_ports() {
 
 #[test]
 fn with_its_own_scope_a_cluster_port_tells_only_of_its_node() {
-    let flags = ["--partitions=6", "--engines=2", "--cluster-pubsub=own"];
+    let flags = ["--partitions=6", "--engines=2"];
     let cluster = Cluster::start_steady(3, &flags);
     let mut plain = Client::connect(cluster.address(0));
     assert_eq!(plain.ask("CONFIG SET notify-keyspace-events E$"), "OK");

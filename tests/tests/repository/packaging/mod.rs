@@ -396,16 +396,9 @@ fn all_files_name_the_same_image() {
 }
 
 #[test]
-fn a_pod_takes_the_recommended_values_of_the_chart() {
-    let values = YamlOwned::load_from_str(&file("helm/recommended.yaml")).expect("it is YAML");
-    let mut variables = pod_variables(&stateful_set(), 1);
-    let defaults = settings(&variables);
-    for (name, value) in json(&values[0])["settings"].as_object().expect("it has settings") {
-        let variable = format!("DRIFTLESS_{}", name.to_uppercase().replace('-', "_"));
-        variables.insert(variable, value.to_string());
-    }
-    let recommended = settings(&variables);
-    assert_eq!([&defaults["withhold-moving"], &recommended["withhold-moving"]], ["false", "true"]);
+fn a_pod_suits_a_service_by_default() {
+    let defaults = settings(&pod_variables(&stateful_set(), 1));
+    assert_eq!([&defaults["cluster-wide-clients"], &defaults["withhold-moving"]], ["true"; 2]);
 }
 
 #[test]

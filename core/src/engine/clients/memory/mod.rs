@@ -202,6 +202,7 @@ impl Clients {
             false
         });
         held.commands += self.parked.memory() + self.cluster_wide.memory();
+        held.commands += self.publishers.memory();
         held.sessions += self.tracking.count_memory(context);
         let copies = for_others + audience.local;
         let counts = [held.commands, held.replies, held.sessions + copies, held.output];

@@ -100,10 +100,10 @@ impl Blocked {
         partition: PartitionId,
         answer: Place,
         number: u64,
-        now: Instant,
     ) {
         if self.questions.answer(partition, answer, number) {
-            self.set(number, State::Ready, Some(now));
+            // This time has passed, and lets the commands run in the order of their offers.
+            self.set(number, State::Ready, Some(Instant(answer.place)));
         }
     }
 

@@ -86,11 +86,15 @@ pub(in crate::engine::clients) fn join_others(
                 pieces.push((context.sessions.begin_behind(ticket, Kind::Other, None), Vec::new()));
             }
             None => {
-                piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
                 let script = on_keys.next().expect("each place has a command");
+                // The reply of a script follows its messages.
                 while let Some(message) = ReturnedMessages::take(&mut messages, script) {
                     rest.extend(begin_message(ticket, place, message, context));
+                    let behind = context.sessions.begin_behind(ticket, Kind::Other, None);
+                    pieces.push((behind, Vec::new()));
                 }
+                let piece = &mut pieces.last_mut().expect("there is a first one").1;
+                piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
             }
         }
     }

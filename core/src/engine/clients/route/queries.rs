@@ -160,7 +160,7 @@ impl Clients {
                 }
                 Finding::Elements { series, place, number } => {
                     let answer = Place { series, place };
-                    self.parked.blocked.take(reply.partition, answer, number, context.now.mono);
+                    self.parked.blocked.take(reply.partition, answer, number);
                 }
                 Finding::Queued { number, rank } => self.parked.blocked.note_rank(number, rank),
                 Finding::Received { series, sent, received, answered } => {

@@ -25,6 +25,7 @@ use crate::ids::{ClientId, PartitionId};
 use crate::message::Agreed;
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
+use crate::ring::Level;
 use crate::room::Lack;
 use crate::session::{Route, Sender, Words};
 use crate::time::{Instant, Span};
@@ -354,6 +355,7 @@ fn envelope(
         guard,
         may_leave: guard.is_some(),
         returns_messages: queued.is_some_and(|(it, _)| it.publishes),
+        reports_reads: connection.tracking.is_some() && ring.level() >= Level::RELEASE_0_8,
         level: ring.level(),
         steps: config.limits.script_steps,
         partitioning: *context.partitioning,

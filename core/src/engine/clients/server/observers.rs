@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::engine::clients::Clients;
 use crate::engine::clients::admit::Offered;
 use crate::engine::clients::pubsub::audience;
+use crate::engine::clients::tracking::Source;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId};
 use crate::message::Memo;
@@ -86,6 +87,10 @@ impl Clients {
                 self.tracking.answer_engine(from, id, Some(keys), context);
             }
             Memo::Connection { id, is_open } => self.tracking.note_target(id, is_open, context),
+            Memo::AskReceipt(round) => context.send_memo(from, Memo::Receipt(round)),
+            Memo::Receipt(round) => context.receipts.take_from_engine(from, round),
+            Memo::CatchUp(at) => self.tracking.catch_up(Source::Engine(from), at, context.now.mono),
+            Memo::CaughtUp(at) => self.tracking.note_caught_up(from, at),
             Memo::Audience(update) => audience::take_memo(from, update, context),
             Memo::ClientsLeft => self.router.notices.note_clients_left(from),
             Memo::Room(node, room) => context.peers.hear_of_room(node, room, context.now.mono),

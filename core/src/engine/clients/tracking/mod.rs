@@ -15,8 +15,12 @@
 //! * A key that no poller covers is invalidated right behind its answer.
 //! * Writes through this engine do not wait for the poller: see [`OpenWrites`].
 //! * A redirection to another node may take a further second: see [`streams`].
+//! * PING waits for the invalidations of earlier writes: see [`ping`].
+//! * The keys that a script has read come with its reply: see [`scripts`].
 
+mod ping;
 mod poller;
+mod scripts;
 mod streams;
 mod trackers;
 mod writes;
@@ -40,7 +44,10 @@ use crate::resp::{Args, Proto};
 use crate::session::{NAME_BYTES, Parked};
 use crate::time::Instant;
 
+use ping::Pings;
+pub(super) use ping::Source;
 use poller::{News, PATIENCE, Poller};
+use scripts::RecentChanges;
 use streams::{IncomingStreams, Outcome};
 use trackers::{Reader, Trackers, UNKNOWN_KEYS};
 use writes::{OpenWrite, OpenWrites, Written};
@@ -48,6 +55,7 @@ use writes::{OpenWrite, OpenWrites, Written};
 /// Bytes for the names of all tracked keys of an engine, with their readers.
 const TABLE_BYTES: Size = Size::new(32 << 20, 1 << 10);
 
+const PING: CommandId = CommandId::named("ping");
 const SWAPDB: CommandId = CommandId::named("swapdb");
 
 const NO_LEADER: &str = "CLUSTERDOWN BCAST needs the leaders of all partitions; nothing was done";
@@ -64,6 +72,7 @@ pub(super) struct Uses {
     reads: Vec<(Option<PartitionId>, Vec<u8>)>,
     /// Those that it may change, and that some client may have cached.
     writes: Vec<Written>,
+    has_tracked_script: bool,
 }
 
 /// The tracking of one engine.
@@ -75,6 +84,8 @@ pub(in crate::engine) struct Tracking {
     bytes: usize,
     joining: Vec<Joining>,
     writes: OpenWrites,
+    pings: Pings,
+    recent: RecentChanges,
     /// The invalidations of other nodes for connections of this one.
     incoming: IncomingStreams,
     /// The epoch of the ring whose partitions the pollers follow.
@@ -151,15 +162,20 @@ impl Tracking {
     /// A client does not track, or no longer.
     pub(super) fn remove(&mut self, client: ClientId) {
         self.trackers.remove(client);
+        self.pings.remove(client);
         if self.is_empty() {
             self.pollers.clear();
             self.bytes = 0;
         }
     }
 
-    /// A tracked read waits until the new pollers of its keys have their places.
+    /// A tracked read waits until the new pollers of its keys have their places. PING waits for
+    /// invalidations.
     #[inline(always)]
     pub(super) fn check(&mut self, command: &Offered<'_>, context: &Context<'_>) -> Verdict {
+        if command.spec.id == PING {
+            return wait_if(self.holds_ping(command.client, context));
+        }
         wait_if(command.tracks && self.awaits_pollers(*command, context))
     }
 
@@ -167,12 +183,16 @@ impl Tracking {
     fn awaits_pollers(&mut self, command: Offered<'_>, context: &Context<'_>) -> bool {
         let mut waits = false;
         let now = context.now.mono;
+        let mut follow = |id| {
+            let poller = self.pollers.entry(id).or_insert_with(|| Poller::new(now));
+            poller.used_at = now;
+            waits |= poller.is_starting(now);
+        };
+        if has_tracked_script(&command, context) {
+            context.partitioning.each_partition().for_each(&mut follow);
+        }
         each_use(&command, context, |_, home, is_written| {
-            if let Some(id) = home.filter(|_| !is_written) {
-                let poller = self.pollers.entry(id).or_insert_with(|| Poller::new(now));
-                poller.used_at = now;
-                waits |= poller.is_starting(now);
-            }
+            home.filter(|_| !is_written).into_iter().for_each(&mut follow);
         });
         waits
     }
@@ -190,9 +210,11 @@ impl Tracking {
                 uses.writes.extend(home.map(key));
             }
         });
-        if !self.trackers.is_empty() && replaces_keyspace(command, context) {
+        let replaces_keyspace = |spec: &Spec| is_flush(spec) || spec.id == SWAPDB;
+        if !self.trackers.is_empty() && includes(command, replaces_keyspace, context) {
             uses.writes.push(Written::All);
         }
+        uses.has_tracked_script = has_tracked_script(command, context);
         uses
     }
 
@@ -201,7 +223,7 @@ impl Tracking {
         &mut self,
         client: ClientId,
         spec: &Spec,
-        Uses { reads, writes }: Uses,
+        Uses { reads, writes, has_tracked_script }: Uses,
         context: &mut Context<'_>,
     ) {
         self.trackers.note_command(client);
@@ -212,7 +234,7 @@ impl Tracking {
             }
             self.writes.add(client, written, context);
         }
-        if !reads.is_empty() {
+        if !reads.is_empty() || has_tracked_script {
             // A transaction that flushes may also read, and its answer comes after the above.
             self.trackers.note_command(client);
         }
@@ -220,22 +242,38 @@ impl Tracking {
         if !spec.name.starts_with("client|") {
             state.connection.end_caching();
         }
-        let Some(options) = &state.connection.tracking else { return };
-        let is_broadcast = options.mode == TrackingMode::Broadcast;
-        let reader = self.trackers.reader(client).expect("it has options");
+        if state.connection.tracking.is_none() {
+            return;
+        }
+        let command = state.last_command();
+        if has_tracked_script {
+            self.recent.begin();
+            self.trackers.note_script(client, context);
+        }
         for (home, name) in reads {
-            // The table has a copy, and so has the open read.
-            context.sessions.room.take(2 * (name.len() + NAME_BYTES));
-            match home.and_then(|id| self.pollers.get_mut(&id)) {
-                None => self.trackers.invalidate_behind_last(client, name, context),
-                Some(poller) => {
-                    self.trackers.note_read(client, &name, context);
-                    if !is_broadcast {
-                        self.bytes += poller.add_reader(&name, reader);
-                        self.make_room(home, &name, context);
-                    }
-                }
-            }
+            self.add_read((client, command), home, &name, context);
+        }
+    }
+
+    /// The client may cache a key by its command with this number. The key has a `home` if the
+    /// poller of that partition brings all changes after the read.
+    fn add_read(
+        &mut self,
+        (client, command): (ClientId, u64),
+        home: Option<PartitionId>,
+        name: &[u8],
+        context: &mut Context<'_>,
+    ) {
+        // The table has a copy, and so has the open read.
+        context.sessions.room.take(2 * (name.len() + NAME_BYTES));
+        let Some(poller) = home.and_then(|id| self.pollers.get_mut(&id)) else {
+            return self.trackers.invalidate_behind(client, command, name);
+        };
+        self.trackers.note_read(client, command, name, context);
+        if !self.trackers.is_listener(client) {
+            let reader = self.trackers.reader(client).expect("it has options");
+            self.bytes += poller.add_reader(name, reader);
+            self.make_room(home, name, context);
         }
     }
 
@@ -284,7 +322,7 @@ impl Tracking {
                     self.incoming.report(id, false, context);
                 }
             }
-            RedirectStep::Remove(_) | RedirectStep::Echo(_) => {}
+            RedirectStep::Remove(_) | RedirectStep::Echo(_) | RedirectStep::CaughtUp(_) => {}
         }
     }
 
@@ -298,6 +336,9 @@ impl Tracking {
     ) {
         match self.trackers.streams.take_feedback(from, stream, feedback, context) {
             Outcome::Nothing => {}
+            Outcome::CatchUp(asked) => {
+                self.catch_up(Source::Stream(from, stream), asked, context.now.mono);
+            }
             Outcome::Target { id, is_open } => {
                 self.settle_target(id, Target::known(is_open), context);
             }
@@ -459,6 +500,9 @@ impl Tracking {
             }
         }
         self.trackers.send_repeated(context);
+        if !self.pings.is_empty() {
+            self.serve_pings(context);
+        }
     }
 
     /// When a poller or a stream needs a turn.
@@ -483,6 +527,7 @@ impl Tracking {
             News::Late => return,
             News::Gap => return self.lose_changes(id, context),
             News::Flush => {
+                self.recent.note_all(context.now.mono);
                 poller.take_all_readers(&mut self.bytes);
                 return self.trackers.announce_flush(context);
             }
@@ -490,6 +535,7 @@ impl Tracking {
         };
         let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
         for (name, author) in changes {
+            self.recent.note(name, context.now.mono);
             let readers = poller.take_readers(name, author, &mut self.bytes);
             let readers = readers.into_iter().filter_map(|reader| self.trackers.client(reader));
             let author = author.and_then(|author| self.trackers.client(author));
@@ -556,6 +602,7 @@ impl Tracking {
     /// Any key of a partition may have changed. Tells the clients that may have one.
     fn lose_changes(&mut self, id: PartitionId, context: &mut Context<'_>) {
         let Some(poller) = self.pollers.get_mut(&id) else { return };
+        self.recent.note_all(context.now.mono);
         let keys = poller.take_all_readers(&mut self.bytes);
         let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
         for (name, readers) in &keys {
@@ -586,14 +633,25 @@ fn each_use(
     });
 }
 
-/// Whether a command flushes or swaps a keyspace. EXEC stands for its transaction.
-fn replaces_keyspace(&Offered { client, spec, .. }: &Offered<'_>, context: &Context<'_>) -> bool {
-    let replaces = |spec: &Spec| is_flush(spec) || spec.id == SWAPDB;
+/// Whether a command runs a script whose reads its client may cache.
+fn has_tracked_script(command: &Offered<'_>, context: &Context<'_>) -> bool {
+    let client = context.sessions.client(command.client).expect("it has just asked");
+    let caches = |it: &TrackingOptions| it.mode == TrackingMode::Broadcast || it.covers(&[]);
+    client.connection.tracking.as_deref().is_some_and(caches)
+        && includes(command, Spec::runs_script, context)
+}
+
+/// Whether a command is of some kind. EXEC stands for its transaction.
+fn includes(
+    &Offered { client, spec, .. }: &Offered<'_>,
+    is_of_kind: impl Fn(&Spec) -> bool,
+    context: &Context<'_>,
+) -> bool {
     let connection = &context.sessions.client(client).expect("it has just asked").connection;
-    let mut found = replaces(spec);
+    let mut found = is_of_kind(spec);
     if let Some(transaction) = connection.transaction.as_ref().filter(|_| spec.scope == Scope::Exec)
     {
-        transaction.collected.each(|spec, _, _| found |= replaces(spec));
+        transaction.collected.each(|spec, _, _| found |= is_of_kind(spec));
     }
     found
 }

@@ -14,6 +14,7 @@ use crate::engine::clients::tracking::trackers::Reader;
 use crate::ids::{PartitionId, Term};
 use crate::message::{ChangedKeys, Query, Question};
 use crate::replica::CHANGES_HOLD;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// A poller gives up its place if no question as young as this was answered.
@@ -42,6 +43,8 @@ pub(super) struct Poller {
     asked_at: Instant,
     ask_at: Instant,
     begun_at: Instant,
+    /// A PING waits until `as_of` has reached this time.
+    awaited: Instant,
     pub(super) used_at: Instant,
     /// The clients that may have cached each key, sorted. As in Redis, the keyspace does not count.
     readers: BTreeMap<Vec<u8>, Vec<Reader>>,
@@ -72,6 +75,7 @@ impl Poller {
             asked_at: now,
             ask_at: now,
             begun_at: now,
+            awaited: now,
             used_at: now,
             readers,
             authors,
@@ -106,6 +110,17 @@ impl Poller {
         self.ask_at = now;
     }
 
+    /// A PING waits for the writes that were acknowledged until now.
+    pub(super) fn hurry(&mut self, now: Instant) {
+        self.awaited = now;
+        self.ask_now(now);
+    }
+
+    /// The time up to which it has brought all changes, if some client may cache its keys.
+    pub(super) fn known_until(&self, has_listeners: bool) -> Option<Instant> {
+        (self.has_place() && (has_listeners || !self.readers.is_empty())).then_some(self.as_of)
+    }
+
     /// When it needs a turn.
     pub(super) fn wake(&self, now: Instant) -> Instant {
         let due = self.ask_at.min(self.as_of.plus(SILENCE));
@@ -124,11 +139,14 @@ impl Poller {
             return None;
         }
         let is_overdue = asked.since(self.as_of).0 > 2 * CHANGES_HOLD.0;
-        let hold = if self.has_place() && !is_overdue { CHANGES_HOLD } else { Span(0) };
+        let is_awaited = self.has_place() && self.as_of < self.awaited;
+        let is_urgent = is_awaited && context.ring.level() >= Level::RELEASE_0_8;
+        let hold =
+            if self.has_place() && !is_overdue && !is_urgent { CHANGES_HOLD } else { Span(0) };
         self.asked_at = asked;
         self.ask_at = asked.plus(hold).plus(LATE);
         let after = self.place.map(|(_, version)| version);
-        let question = Question::Changes { asked, after, wants_authors };
+        let question = Question::Changes { asked, after, wants_authors, is_urgent };
         Some(Query { partition, engine: context.config.engine, life: context.life, question })
     }
 

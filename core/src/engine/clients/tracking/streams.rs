@@ -15,6 +15,7 @@ use crate::context::Context;
 use crate::context::read_queue::is_swamped;
 use crate::ids::NodeId;
 use crate::message::{self, AboutClients, Exchange, Feedback, Message, RedirectStep};
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// A stream ends if no poll as young as this has its echo.
@@ -46,6 +47,8 @@ struct Outgoing {
 #[derive(Debug)]
 pub(super) enum Outcome {
     Nothing,
+    /// The receiver has asked for the invalidations of all earlier writes, at this time of its own.
+    CatchUp(Instant),
     Target {
         id: u64,
         is_open: bool,
@@ -95,6 +98,7 @@ impl OutgoingStreams {
                 stream.send(from, RedirectStep::Echo(at), context);
                 Outcome::Nothing
             }
+            Feedback::CatchUp(at) => Outcome::CatchUp(at),
             Feedback::Target { id, added, is_open } => {
                 // An answer from before a removal does not show that the receiver has the target.
                 let is_current = stream.targets.get(&id).is_some_and(|first| *first <= added);
@@ -104,6 +108,19 @@ impl OutgoingStreams {
                 let stream = self.streams.remove(&from).expect("it was just found");
                 Outcome::Lost(stream.targets.into_keys().collect())
             }
+        }
+    }
+
+    /// Answers [`Feedback::CatchUp`], unless its stream has ended.
+    pub(super) fn tell_caught_up(
+        &mut self,
+        node: NodeId,
+        name: Exchange,
+        asked: Instant,
+        context: &mut Context<'_>,
+    ) {
+        if let Some(stream) = self.streams.get_mut(&node).filter(|it| it.name == name) {
+            stream.send(node, RedirectStep::CaughtUp(asked), context);
         }
     }
 
@@ -153,6 +170,8 @@ pub(super) struct IncomingStreams {
     orphans: Vec<u64>,
     /// `None` while no stream has a target.
     review_at: Option<Instant>,
+    /// A PING waits until all senders have caught up with this time.
+    awaited: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -165,6 +184,8 @@ struct Incoming {
     targets: BTreeMap<u64, u64>,
     /// All steps that were sent before this time have arrived.
     complete_at: Instant,
+    /// So have the invalidations of all writes that were acknowledged before this one.
+    caught_up_at: Instant,
 }
 
 impl IncomingStreams {
@@ -197,6 +218,7 @@ impl IncomingStreams {
                 if stream.targets.is_empty() {
                     // The sender owes no invalidation before it has the answer to this step.
                     stream.complete_at = now;
+                    stream.caught_up_at = now;
                 }
                 stream.targets.insert(id, number);
                 self.review_at.get_or_insert(now.plus(REVIEW_EVERY));
@@ -204,6 +226,7 @@ impl IncomingStreams {
             RedirectStep::Invalidate { .. } => {}
             RedirectStep::Remove(id) => _ = stream.targets.remove(&id),
             RedirectStep::Echo(at) => stream.complete_at = at.min(now).max(stream.complete_at),
+            RedirectStep::CaughtUp(at) => stream.caught_up_at = at.max(stream.caught_up_at),
         }
         true
     }
@@ -230,6 +253,18 @@ impl IncomingStreams {
         self.review_at
     }
 
+    /// A PING waits for the writes that were acknowledged until now.
+    pub(super) fn hurry(&mut self, now: Instant) {
+        self.awaited = now;
+        self.review_at = self.review_at.and(Some(now));
+    }
+
+    /// The time that the senders to all targets have caught up with, if there are any.
+    pub(super) fn caught_up_at(&self) -> Option<Instant> {
+        let used = self.streams.values().filter(|stream| !stream.targets.is_empty());
+        used.map(|stream| stream.caught_up_at).min()
+    }
+
     fn review(&mut self, context: &mut Context<'_>) {
         let now = context.now.mono;
         self.review_at = None;
@@ -242,6 +277,11 @@ impl IncomingStreams {
             }
             context.need(node);
             stream.tell(node, Feedback::Poll(now), context);
+            if context.ring.level() < Level::RELEASE_0_8 {
+                stream.caught_up_at = now;
+            } else if stream.caught_up_at < self.awaited {
+                stream.tell(node, Feedback::CatchUp(now), context);
+            }
             let next = ends_at.min(now.plus(REVIEW_EVERY));
             self.review_at = Some(self.review_at.map_or(next, |at| at.min(next)));
         }

@@ -17,6 +17,7 @@ use crate::ids::ClientId;
 use crate::message::Memo;
 use crate::resp::{Proto, Reply};
 use crate::session::NAME_BYTES;
+use crate::time::Instant;
 
 /// Stands in for the encoded keys of an invalidation, if their names are not known.
 pub(super) const UNKNOWN_KEYS: &[u8] = b"?";
@@ -50,6 +51,8 @@ struct Tracker {
     serial: u32,
     /// Whether it has sent no command since its last invalidation of all keys.
     is_emptied: bool,
+    /// Since when it has had tracked scripts open, and the number of the last such command.
+    scripts: Option<(Instant, u64)>,
     /// The reads that may be open, oldest first: the number of the command and the key.
     reads: VecDeque<(u64, Arc<[u8]>)>,
     /// Those of them that no invalidation follows yet, by key.
@@ -93,6 +96,15 @@ impl Trackers {
 
     pub(super) fn has_listeners(&self) -> bool {
         !self.listeners.is_empty()
+    }
+
+    pub(super) fn is_listener(&self, client: ClientId) -> bool {
+        self.listeners.contains(&client)
+    }
+
+    /// Whether the connection with this number gets the invalidations of others.
+    pub(super) fn is_target(&self, id: u64) -> bool {
+        self.targets.contains_key(&id)
     }
 
     pub(super) fn has_no_loop(&self) -> bool {
@@ -214,26 +226,40 @@ impl Trackers {
         ids.into_iter().filter_map(bytes_of).sum()
     }
 
-    /// The last command of a client reads a key.
-    pub(super) fn note_read(&mut self, id: ClientId, name: &[u8], context: &Context<'_>) {
-        let client = context.sessions.client(id).filter(|client| client.pending() > 0);
-        if let (Some(client), Some(tracker)) = (client, self.open_reads(id, context)) {
-            tracker.add_read(client.last_command(), name);
+    /// The command of a client with this number reads a key.
+    pub(super) fn note_read(
+        &mut self,
+        id: ClientId,
+        command: u64,
+        name: &[u8],
+        context: &Context<'_>,
+    ) {
+        let is_open = context.sessions.client(id).is_some_and(|it| !it.has_answered(command));
+        if let Some(tracker) = self.open_reads(id, context).filter(|_| is_open) {
+            tracker.add_read(command, name);
         }
     }
 
-    /// Invalidates a key behind the answer to the last command of a client.
-    pub(super) fn invalidate_behind_last(
-        &mut self,
-        id: ClientId,
-        name: Vec<u8>,
-        context: &Context<'_>,
-    ) {
-        if let Some((client, tracker)) = context.sessions.client(id).zip(self.clients.get_mut(&id))
-        {
-            tracker.repeated.insert((client.last_command(), name.into()));
+    /// Invalidates a key behind the answer to that command.
+    pub(super) fn invalidate_behind(&mut self, id: ClientId, command: u64, name: &[u8]) {
+        if let Some(tracker) = self.clients.get_mut(&id) {
+            tracker.repeated.insert((command, name.into()));
             self.repeating.insert(id);
         }
+    }
+
+    /// The last command of a client runs a tracked script.
+    pub(super) fn note_script(&mut self, id: ClientId, context: &Context<'_>) {
+        let since = self.scripts_since(id, context).unwrap_or(context.now.mono);
+        let client = context.sessions.client(id).expect("it has just asked");
+        let tracker = self.clients.get_mut(&id).expect("it has options");
+        tracker.scripts = Some((since, client.last_command()));
+    }
+
+    /// A time before all tracked scripts of a client that are open, if it has any.
+    pub(super) fn scripts_since(&self, id: ClientId, context: &Context<'_>) -> Option<Instant> {
+        let (since, last) = self.clients.get(&id)?.scripts?;
+        (!context.sessions.client(id)?.has_answered(last)).then_some(since)
     }
 
     /// Tells a client that some keys have changed, or that a keyspace was flushed.

@@ -19,8 +19,6 @@ pub(crate) struct Beginning {
     pub(crate) partitions: u32,
     pub(crate) first_port: u16,
     pub(crate) founders: usize,
-    /// Whether the nodes get the settings that suit a load balancer.
-    pub(crate) is_for_balancer: bool,
 }
 
 /// The tables that hold a setting or a variable.
@@ -53,9 +51,6 @@ proxies = []
         lines.push(
             "\n# For all nodes. `driftless config list` prints the names.\n[settings]".into(),
         );
-        if beginning.is_for_balancer {
-            lines.push("withhold-moving = true".to_owned());
-        }
         Ok(Self::parse(&(lines.join("\n") + "\n"))?)
     }
 

@@ -79,32 +79,35 @@ const MESSAGES: &[Variant] = &[
     ([25, 25], 0, &[Fixed(12)]),               // AskSubscribers
     ([26, 26], 0, &[Fixed(20), Bytes]),        // Subscribers
     ([27, 27], 0, &[Fixed(41), Bytes, Bytes]), // Published
+    ([55, 55], 17, &[Fixed(17)]),              // Delivery
     ([29, 29], 0, &[]),                        // AskRing
     ([30, 30], 0, &[Within(RING)]),
     ([31, 31], 0, &[Within(RING_CHANGES)]),
     ([32, 32], 1, &[VERSION, Fixed(4), OneOf("eventual message", EVENTUAL)]),
-    ([33, 33], 1, &[Bytes]),                           // StoredUsers
-    ([34, 34], 5, &[POLICY, Fixed(72)]),               // Room
-    ([36, 36], 12, &[Fixed(1)]),                       // PauseReplies
-    ([37, 37], 12, &[Fixed(4), Rest]),                 // Withdrawn
-    ([39, 39], 13, &[Fixed(8)]),                       // Crowded
-    ([40, 40], 14, &[POLICY, Fixed(88)]),              // Room with its serial
-    ([41, 41], 14, &[Fixed(24), Bytes]),               // Audience
-    ([42, 42], 14, &[]),                               // AskAudience
-    ([43, 43], 14, &[Rest]),                           // Leading
-    ([44, 44], 14, &[Fixed(4), Rest]),                 // Accesses
-    ([45, 45], 15, &[Fixed(28)]),                      // DiskShare
-    ([46, 46], 15, &[Fixed(4)]),                       // NeedsDisks
-    ([47, 47], 15, &[Fixed(18)]),                      // Permit
-    ([48, 48], 16, &[Fixed(33), Bytes]),               // Clients
-    ([49, 49], 16, &[Fixed(20)]),                      // AskRepairs
-    ([50, 50], 16, &[Fixed(69)]),                      // Repairs
-    ([51, 51], 17, &[Fixed(31), Bytes]),               // History
-    ([52, 52], 17, &[Fixed(69), Bytes, Bytes, Bytes]), // Everywhere
+    ([33, 33], 1, &[Bytes]),                            // StoredUsers
+    ([34, 34], 5, &[POLICY, Fixed(72)]),                // Room
+    ([36, 36], 12, &[Fixed(1)]),                        // PauseReplies
+    ([37, 37], 12, &[Fixed(4), Rest]),                  // Withdrawn
+    ([39, 39], 13, &[Fixed(8)]),                        // Crowded
+    ([40, 40], 14, &[POLICY, Fixed(88)]),               // Room with its serial
+    ([41, 41], 14, &[Fixed(24), Bytes]),                // Audience
+    ([42, 42], 14, &[]),                                // AskAudience
+    ([43, 43], 14, &[Rest]),                            // Leading
+    ([44, 44], 14, &[Fixed(4), Rest]),                  // Accesses
+    ([45, 45], 15, &[Fixed(28)]),                       // DiskShare
+    ([46, 46], 15, &[Fixed(4)]),                        // NeedsDisks
+    ([47, 47], 15, &[Fixed(18)]),                       // Permit
+    ([48, 48], 16, &[ABOUT_CLIENTS, Fixed(32), Bytes]), // Clients
+    ([49, 49], 16, &[Fixed(20)]),                       // AskRepairs
+    ([50, 50], 16, &[Fixed(69)]),                       // Repairs
+    ([51, 51], 17, &[Fixed(31), Bytes]),                // History
+    ([52, 52], 17, &[Fixed(69), Bytes, Bytes, Bytes]),  // Everywhere
 ];
 
 const APPEND_FLAGS: Field =
     OneOf("append flags", &[([0, 1], 0, &[Fixed(16)]), ([2, 3], 17, &[Fixed(24)])]);
+
+const ABOUT_CLIENTS: Field = OneOf("verb", &[([0, 9], 16, &[]), ([20, 21], 17, &[])]);
 
 const POLICY: Field = OneOf("policy", &[([0, 7], 5, &[])]);
 
@@ -141,6 +144,7 @@ const QUESTION: Field = OneOf(
         ([6, 6], 0, &[Fixed(16)]),                                  // Received
         ([9, 9], 12, &[OneOf("order", ORDERS)]),                    // Transaction
         ([7, 7], 10, &[Fixed(18)]),                                 // Changes
+        ([20, 20], 17, &[Fixed(18)]),                               // Changes, urgent
         ([10, 10], 13, &[Fixed(16)]),                               // Kept
         ([11, 11], 14, &[Fixed(53), Within(&[IfAny(&[Command])])]), // Elements, with a rank
         ([12, 12], 14, &[Fixed(16)]),                               // Holds

@@ -101,7 +101,8 @@ pub(super) fn replace(
 }
 
 pub(super) fn notices(program: &Program, report: &mut Report) -> Result<(), Failure> {
-    let mut run = filled(Launch::new(program, 1, SEVERAL), KEYS)?;
+    let flags = format!("{SEVERAL} --withhold-moving false");
+    let mut run = filled(Launch::new(program, 1, &flags), KEYS)?;
     let cluster = &mut run.nodes;
     // redis-py takes only the host from `MOVING`, and keeps its port.
     for _ in 0..3 {
