@@ -198,9 +198,9 @@ fn status_notes_memory_settings_that_differ() {
     let (_, said) = until("there is no problem", status);
     assert!(!said.contains("differ"), "{said}");
     let mut operator = connect(&cluster);
-    set(&mut operator, "maxmemory", "1073741824");
-    set(&mut operator, "maxmemory-policy", "allkeys-lru");
-    set(&mut operator, "maxmemory-clients", "20971520");
+    let values =
+        ["maxmemory", "1gb", "maxmemory-policy", "allkeys-lru", "maxmemory-clients", "20mb"];
+    redis::cmd("CONFIG").arg("SETLOCAL").arg(&values).exec(&mut operator).expect("they may be set");
     let notes = [
         "nodes differ in maxmemory: 1gb at node 1; 50mb at nodes 2, 3",
         "nodes differ in maxmemory-policy: allkeys-lru at node 1; noeviction at nodes 2, 3",

@@ -266,8 +266,8 @@ fn each_engine_knows_the_leaders_of_all_partitions() {
 #[test]
 fn settings_and_connections_are_shared_by_all_engines() {
     let mut node = Node::new();
-    assert_eq!(node.ask(0, "CONFIG SET timeout 77 loglevel Debug"), "+OK\r\n");
-    let expected = [("timeout", "77".to_owned()), ("loglevel", "debug".to_owned())];
+    assert_eq!(node.ask(0, "CONFIG SET loglevel Debug timeout 77"), "+OK\r\n");
+    let expected = [("loglevel", "debug".to_owned()), ("timeout", "77".to_owned())];
     for at in 0..2 {
         assert!(node.ask(at, "CONFIG GET timeout").ends_with("$2\r\n77\r\n"), "engine {at}");
         assert_eq!(

@@ -4,7 +4,7 @@
 //! That includes the commands at a node that was paused, cut off or down during the change. The
 //! promise needs only that the other nodes have been in touch since.
 //!
-//! Finds: `ChangeRepliesAtOnce`, `CutOffNodeTakesCommands`.
+//! Finds: `ChangeRepliesAtOnce`.
 
 use crate::queue::Time;
 
