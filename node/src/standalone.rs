@@ -8,6 +8,9 @@ use std::io;
 use std::net::TcpStream;
 use std::sync::Arc;
 
+use driftless_core::config::EngineConfig;
+use driftless_core::offline::FirstKeys;
+
 /// The program around a standalone node.
 pub trait Host: Debug + Send + Sync {
     /// What CONFIG GET shows in place of the node's own settings, or besides them.
@@ -24,6 +27,16 @@ pub trait Host: Debug + Send + Sync {
 
     /// Whether that user will be off, or may lack a command.
     fn restricts_default(&self) -> bool;
+
+    /// The keys with which the engine begins, if its disk is empty. Runs on its thread, before it
+    /// reads that disk. Without `maxmemory`, they may take `most` bytes. `progress` gets the bytes
+    /// of a file that are read, and all of them.
+    fn first_keys(
+        &self,
+        config: &EngineConfig,
+        most: u64,
+        progress: &dyn Fn(u64, u64),
+    ) -> io::Result<Option<FirstKeys>>;
 
     /// Runs on a thread of its own before any client is admitted. An error ends the start.
     fn prepare(&self, node: Arc<dyn Running>) -> io::Result<()>;

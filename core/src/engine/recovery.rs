@@ -37,6 +37,7 @@ use crate::replica::{Replica, Restore};
 use crate::ring::{Member, Ring};
 use crate::rng::{Chance, Seed};
 use crate::session::Sessions;
+use crate::store::Store;
 use crate::time::Now;
 use crate::wal::{
     Beginning, FileContent, Identity, MARK_DELAY, Outline, Recovered, RecoveredPartition, Scans,
@@ -109,6 +110,17 @@ impl Recovery {
     #[must_use]
     pub fn outlines_only(self, earlier: Scans) -> Self {
         Self { wal: self.wal.outlines_only(earlier), ..self }
+    }
+
+    /// Takes the keys from which the snapshot of a partition has just been written, so that it need
+    /// not build them again. They are still compared with the digest in that snapshot.
+    pub fn take_over(&mut self, id: PartitionId, store: Store) {
+        let Self { config, first, loaded, .. } = self;
+        let restore = Restore::new(id, config, first).within(&config.budget, config, first);
+        let restore = restore.with_keys(store);
+        loaded.gauge.keys += restore.memory();
+        let earlier = loaded.consensus.insert(id, restore);
+        assert!(earlier.is_none(), "no file of the partition has been read");
     }
 
     /// Stops building keys once they take more than `bytes`. The driver then feeds the remaining

@@ -5,6 +5,7 @@
 //! partitions. [`choose`] then names the best ones, and the second reading builds their keys.
 
 mod choice;
+mod first_keys;
 pub mod format1;
 mod install;
 mod pieces;
@@ -12,6 +13,7 @@ mod reading;
 mod until;
 
 pub use choice::{Choice, Verdict, choose, choose_in_format_1, nodes_in_format_1};
+pub use first_keys::FirstKeys;
 pub use install::{Installation, Perform};
 pub use reading::{Content, Extent, Format, Keys, Reading, Survey, Wanted};
 pub use until::{Cut, Fetch, FlushHistory, History, NoUndo, OutOfReach, Rescue, Undo, WhichFlush};

@@ -57,7 +57,7 @@ use alloc::vec::Vec;
 
 pub use changes::{Change, ChangeKind, Changes};
 pub(crate) use closed::CLOSED;
-pub(crate) use collection::Item;
+pub(crate) use collection::{Builder, Item};
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 use content::Body;
 pub use content::{Content, WrongType};

@@ -8,6 +8,7 @@ mod config;
 mod daemon;
 mod directives;
 mod dump;
+mod first_pass;
 mod folder;
 mod host;
 mod identity;
@@ -28,6 +29,7 @@ use driftless::disk::Claim;
 use driftless::node::standalone;
 use driftless::{log, offline};
 use driftless_core::command::connection::VERSION;
+use driftless_core::room::Policy;
 
 use super::{Failure, allow_files, memory, redis_conf, signals};
 use config::Config;
@@ -37,7 +39,7 @@ use folder::Folder;
 pub(super) use folder::refuse_incomplete;
 use host::{RedisHost, Storage};
 use listeners::{Listeners, SocketFile};
-use process::PidFile;
+use process::{Patience, PidFile};
 use redis_files::RedisFiles;
 use scratch::Scratch;
 use users::Users;
@@ -104,6 +106,7 @@ fn start(words: &[OsString], parent: &mut Option<Parent>) -> Result<(), Failure>
 
 async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Result<(), Failure> {
     let signal = signals::first_to_stop()?;
+    let starting = Patience::ask(&config)?;
     let mut listeners = Listeners::of_ports(&config)?;
     let files = RedisFiles::of(&config)?;
     let folder = if config.is_durable() {
@@ -112,11 +115,16 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
         Folder::refuse_beside(&files)?;
         None
     };
-    if !folder.as_ref().is_some_and(Folder::is_complete) {
+    let is_new = !folder.as_ref().is_some_and(Folder::is_complete);
+    if is_new {
         Folder::refuse_renamed(&files)?;
     }
     let data_dir = folder.as_ref().map_or_else(|| Folder::usual_path(&files), Folder::path);
-    let settings = settings::of(&config, &users, data_dir, folder.is_some()).await?;
+    let mut settings = settings::of(&config, &users, data_dir, folder.is_some()).await?;
+    if is_new && files.source()?.is_some() {
+        // The end of the load sets the policy of the line.
+        settings.own.maxmemory_policy = Policy::NoEviction;
+    }
     // A second server with the same line is refused by now, and has left these two files alone.
     let _socket_file = SocketFile::bind(&config, &mut listeners)?;
     let (sockets, kinds) = listeners.finish()?;
@@ -127,13 +135,13 @@ async fn serve(config: Config, users: Users, parent: &mut Option<Parent>) -> Res
     let Some(folder) = folder else {
         let scratch = Scratch::new(&files.dir);
         let storage = Storage::Volatile(scratch.clone(), Box::new(settings.clone()));
-        let host = Arc::new(RedisHost::new(config, users, files, storage, kinds));
+        let host = Arc::new(RedisHost::new(config, users, files, storage, kinds, starting));
         let stop = host.await_signal(signal);
         let ended = Box::pin(standalone::run(settings, scratch, sockets, host.clone(), stop)).await;
         return ended.map_err(settings::by_directive);
     };
-    let host =
-        Arc::new(RedisHost::new(config, users, files, Storage::Durable(Box::new(folder)), kinds));
+    let storage = Storage::Durable(Box::new(folder));
+    let host = Arc::new(RedisHost::new(config, users, files, storage, kinds, starting));
     let claim = Claim::new(&settings).with_any_engines(offline::set_engines);
     let stop = host.await_signal(signal);
     let ended = Box::pin(standalone::run(settings, claim, sockets, host.clone(), stop)).await;

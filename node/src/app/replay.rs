@@ -45,6 +45,12 @@ impl Postponed {
         self.keys || self.fields
     }
 
+    /// The late expiry time for a key or a field.
+    pub(super) fn postpone(&mut self, at: i64, is_of_field: bool) -> i64 {
+        *(if is_of_field { &mut self.fields } else { &mut self.keys }) = true;
+        postponed(at)
+    }
+
     /// The command to send instead of a propagated one; `None` if it needs no change.
     pub(super) fn adapt(&mut self, words: &[&[u8]]) -> Option<Words> {
         let name = words[0].to_ascii_uppercase();
@@ -56,8 +62,8 @@ impl Postponed {
         if let Some(time) = number::<i64>(words.get(at)?).filter(|time| *time > 0) {
             let now = if is_absolute { 0 } else { driftless::clock::wall().0.cast_signed() };
             let end = time.saturating_mul(unit).saturating_add(now);
-            adapted[at] = (time + (postponed(end) - end) / unit).to_string().into_bytes();
-            *(if name.starts_with(b"H") { &mut self.fields } else { &mut self.keys }) = true;
+            let late = self.postpone(end, name.starts_with(b"H"));
+            adapted[at] = (time + (late - end) / unit).to_string().into_bytes();
         }
         if name == b"RESTORE"
             && let Some(payload) = with_postponed_fields(words.get(3)?)

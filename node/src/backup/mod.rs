@@ -28,7 +28,8 @@ mod writer;
 
 pub use moment::Moment;
 pub use parts::each_part;
-pub use read::{Contents, Input, Place, Skipped, Target, User, read, split};
+pub use read::{Contents, Input, Place, Skipped, Target, User, Wanted, read, split};
+pub use script::is_stream;
 pub(crate) use spool::spool_in;
 pub use writer::{Form, Format, Writer};
 

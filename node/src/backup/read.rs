@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, Read};
 
+use driftless_core::rdb::Form;
 pub use input::Input;
 pub use words::split;
 
@@ -30,6 +31,22 @@ const EMPTY: &str = "the file is empty: 0.1.0 saved a cluster without keys that 
 pub trait Target {
     /// Takes the next command, which has at least one word.
     fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()>;
+
+    /// How it wants the value of the next key of an RDB file. It is not asked about modules.
+    #[doc(hidden)]
+    fn wants(&mut self, _key: &[u8], _form: Form, _expires_at: Option<u64>) -> Wanted {
+        Wanted::Commands
+    }
+
+    /// Takes the next body for [`Wanted::Bodies`].
+    #[doc(hidden)]
+    fn body(&mut self, _form: Form, _body: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Learns that it has had the last body of a value.
+    #[doc(hidden)]
+    fn end_value(&mut self) {}
 
     /// Learns that a typed line is no command. The next line may be one.
     fn wrong_line(&mut self, _place: Place, _problem: &str) -> io::Result<()> {
@@ -71,6 +88,18 @@ pub trait Target {
     fn pause(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// How a [`Target`] gets a value of an RDB file.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    /// As the commands that create it.
+    Commands,
+    /// As bodies for the decoder, which are not checked yet. A very long string has none.
+    Bodies,
+    /// Not at all.
+    Nothing,
 }
 
 /// A place in a file. In a compressed file, it counts the expanded bytes.

@@ -295,7 +295,9 @@ pub(super) fn module_text(fields: &[u8]) -> Result<Cow<'_, [u8]>, Fault> {
     if source.rest().is_empty() { Ok(text) } else { Err(Fault::Malformed) }
 }
 
-pub(super) fn is_stream(form: Form) -> bool {
+/// Whether it is any form of a stream.
+#[doc(hidden)]
+pub fn is_stream(form: Form) -> bool {
     matches!(form, Form::Stream | Form::Stream2 | Form::Stream3 | Form::Stream4 | Form::Stream5)
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use driftless_core::config::SyncedEnd;
 use driftless_core::ring::Level;
-use driftless_core::{DiskBatch, DiskOp, EngineId, FileContent, FileId};
+use driftless_core::{EngineId, FileContent, FileId};
 use rustix::io::{Errno, pwritev, retry_on_intr};
 
 use super::claim::raise_format;
@@ -79,16 +79,6 @@ impl Directory {
             guard: None,
             sweeper: Arc::new(Sweeper::start()?),
             retention: Arc::default(),
-        })
-    }
-
-    /// Carries out all operations of a batch.
-    pub(crate) fn perform(&mut self, batch: &DiskBatch) -> io::Result<()> {
-        batch.steps().try_for_each(|(op, bytes)| match op {
-            DiskOp::Write { file, offset, .. } => self.write(*file, *offset, bytes),
-            DiskOp::Sync { file, .. } => self.sync(*file),
-            DiskOp::Report { .. } => Ok(()),
-            DiskOp::Remove { file } => self.remove(*file),
         })
     }
 

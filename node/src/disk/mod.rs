@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use driftless_core::config::SyncedEnd;
 use driftless_core::ring::Level;
-use driftless_core::{EngineId, FileContent, FileId, NodeId};
+use driftless_core::{DiskBatch, DiskOp, EngineId, FileContent, FileId, NodeId};
 
 pub(crate) use accepted_loss::AcceptedLoss;
 pub use claim::{Claim, SetEngines, recall, vacant_directory};
@@ -112,6 +112,16 @@ pub trait Disk: Send {
     fn begin_sync(&mut self, file: FileId) -> io::Result<Box<dyn FnOnce() -> io::Result<()>>> {
         self.sync(file)?;
         Ok(Box::new(|| Ok(())))
+    }
+
+    /// Carries out all operations of a batch, for an engine that does not run.
+    fn perform(&mut self, batch: &DiskBatch) -> io::Result<()> {
+        batch.steps().try_for_each(|(op, bytes)| match op {
+            DiskOp::Write { file, offset, .. } => self.write(*file, *offset, bytes),
+            DiskOp::Sync { file, .. } => self.sync(*file),
+            DiskOp::Report { .. } => Ok(()),
+            DiskOp::Remove { file } => self.remove(*file),
+        })
     }
 
     /// A second handle, with which another thread writes other files. A simulated disk has none.

@@ -7,8 +7,9 @@ use driftless_core::budget::{Budget, Holder};
 use driftless_core::config::EngineConfig;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
+use driftless_core::store::Store;
 use driftless_core::wal::WalError;
-use driftless_core::{Engine, Event, FileContent, FileId, Outputs, Recovery, Span};
+use driftless_core::{Engine, Event, FileContent, FileId, Outputs, PartitionId, Recovery, Span};
 use driftless_recording::{EngineStart, Entry, Recorder};
 
 use crate::clock::Clock;
@@ -34,6 +35,8 @@ pub(crate) struct RecoveryPlan<'a> {
     /// The engines of a node add up the bytes of their keys here.
     pub(crate) all_keys: &'a AtomicUsize,
     pub(crate) loading: &'a Loading,
+    /// The keys from which the only snapshot on the disk has just been written.
+    pub(crate) installed: Option<(PartitionId, Store)>,
 }
 
 /// Reads the files of an engine and continues from its last durable state. The recorder gets all
@@ -44,7 +47,7 @@ pub(crate) fn recover(
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
-    let RecoveryPlan { mut config, first, me, seed, all_keys, loading } = plan;
+    let RecoveryPlan { mut config, first, me, seed, all_keys, loading, installed } = plan;
     let listing = list(disk)?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
@@ -65,6 +68,9 @@ pub(crate) fn recover(
     let id = config.engine;
     let engines = usize::from(config.engines.max(1));
     let mut recovery = Recovery::new(config, (first, me), seed, &listing);
+    if let Some((partition, store)) = installed {
+        recovery.take_over(partition, store);
+    }
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();

@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use super::Driver;
-use crate::disk::{Guard, with_advice};
+use crate::disk::{Disk as _, Guard, with_advice};
 use crate::error::NodeError;
 
 /// Time for the node to take note of a signal that was sent just before the alarm.

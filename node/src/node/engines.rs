@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
+use driftless_core::ring::Ring;
 use driftless_core::rng::Seed;
 use driftless_core::start::Founding;
-use driftless_core::{EngineId, Span};
+use driftless_core::store::Store;
+use driftless_core::{EngineId, PartitionId, Span};
 use driftless_recording::Recorder;
 use futures_util::future::{FutureExt as _, try_join_all};
 use tokio::sync::{mpsc, oneshot};
@@ -28,6 +30,8 @@ use crate::net::{self, BoundPort};
 use crate::passwords::Passwords;
 use crate::recording::Recording;
 use crate::settings::RingSummary;
+use crate::standalone::Host;
+use crate::status::Loading;
 
 /// The result of reading the disk.
 #[derive(Clone, Copy, Debug)]
@@ -169,6 +173,16 @@ impl StartingEngine {
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
+        let first = config::first_ring(&settings, &self.placement);
+        let installed = match runtime_settings.host.get() {
+            Some(host) => {
+                let most = runtime_settings.capacities.derived();
+                let disk = self.disk.as_mut();
+                install_first_keys(&**host, (&self.config, &first), disk, most, &status.loading)
+                    .map_err(NodeError::system("cannot start"))?
+            }
+            None => None,
+        };
         // The recovery reports a directory that cannot be listed.
         let files = self.disk.list().unwrap_or_default();
         runtime_settings.capacities.note_files(id, files.iter().map(|(_, bytes)| bytes).sum());
@@ -179,10 +193,11 @@ impl StartingEngine {
         let plan = RecoveryPlan {
             config: self.config,
             me: config::member(&settings),
-            first: config::first_ring(&settings, &self.placement),
+            first,
             seed: self.seed,
             all_keys: &self.all_keys,
             loading: &status.loading,
+            installed,
         };
         let disk = self.disk.as_mut();
         let recorder = &mut self.recorder;
@@ -229,6 +244,19 @@ impl StartingEngine {
         };
         Box::pin(drive(parts, self.recorder, loss, self.io_threads)).await
     }
+}
+
+/// Writes the keys with which the host lets a new node begin. They may take `most` bytes.
+fn install_first_keys(
+    host: &dyn Host,
+    (config, ring): (&EngineConfig, &Ring),
+    disk: &mut dyn Disk,
+    most: u64,
+    loading: &Loading,
+) -> io::Result<Option<(PartitionId, Store)>> {
+    let progress = |read_bytes, all_bytes| loading.note(config.engine, read_bytes, all_bytes);
+    let keys = host.first_keys(config, most, &progress)?;
+    keys.map(|keys| keys.install(config, ring, &mut |batch| disk.perform(batch))).transpose()
 }
 
 /// Starts the disk workers of an engine. The engine learns of their first error, or of their end.

@@ -29,7 +29,7 @@ use crate::replica::snapshot::format::Snapshot;
 use crate::replica::{Replica, verify};
 use crate::ring::Ring;
 use crate::room::SPARE_PART;
-use crate::store::Pass;
+use crate::store::{Pass, Store};
 use crate::time::{Now, Stamp};
 use crate::wal::{Entries, LoggedEntry, RecoveredPartition};
 
@@ -114,6 +114,8 @@ pub(crate) struct Restore {
     /// The number of chunks so far, and the last entry of the snapshot.
     chunks: u32,
     snapshot: Index,
+    /// Whether `state` has had the keys of the snapshot from the beginning.
+    has_keys: bool,
     /// Bytes of entries that stay in memory, and of the history of changes.
     log_bytes: u64,
     changes_bytes: usize,
@@ -147,6 +149,7 @@ impl Restore {
             state,
             chunks: 0,
             snapshot: Index(0),
+            has_keys: false,
             log_bytes: log_bytes as u64,
             changes_bytes: config.limits.changes_bytes / beside,
             spare_bytes: usize::MAX,
@@ -169,6 +172,13 @@ impl Restore {
         self
     }
 
+    /// Begins with the keys of its snapshot, and so needs only the header of that.
+    pub(crate) fn with_keys(mut self, store: Store) -> Self {
+        self.state.store = store;
+        self.has_keys = true;
+        self
+    }
+
     /// Bytes of the keys so far, and of the entries that wait beyond the usual length of a log.
     pub(crate) fn memory(&self) -> usize {
         self.state.store.live_memory() + self.waiting_bytes()
@@ -185,10 +195,11 @@ impl Restore {
 
     /// Takes the next chunk of the snapshot. An unreadable one is empty.
     pub(crate) fn add_chunk(&mut self, chunk: &[u8]) {
+        let is_known = self.has_keys && self.chunks > 0;
         if chunk.is_empty() {
             self.loss.chunks += 1;
             self.state.store.lose_chunk();
-        } else if !self.damaged {
+        } else if !self.damaged && !is_known {
             self.damaged = self.state.add(self.chunks, chunk).is_err();
         }
         self.chunks += 1;

@@ -21,6 +21,7 @@
 //! of their arrival; in a tree they are sorted by the hash of their names. A sorted set is sorted
 //! by its items in both forms, and so is a stream.
 
+mod builder;
 mod edit;
 mod hash;
 mod integers;
@@ -40,6 +41,7 @@ mod undo;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+pub(crate) use builder::Builder;
 pub use edit::Edit;
 pub use hash::Field;
 pub(crate) use item::Item;

@@ -8,7 +8,8 @@ use std::{io, thread};
 use driftless::settings::Settings;
 use driftless::standalone::{Host, Occasion, Running, Save};
 use driftless::{NodeError, log, usage};
-use driftless_core::config::STANDALONE;
+use driftless_core::config::{EngineConfig, STANDALONE};
+use driftless_core::offline::FirstKeys;
 use rustix::fs::Mode;
 use rustix::process::{Signal, umask};
 
@@ -16,11 +17,13 @@ use super::aof::TempAof;
 use super::config::Config;
 use super::dump::{self, TempDump};
 use super::folder::{Folder, Known};
+use super::loader::{self, Load};
+use super::process::{self, Patience};
 use super::redis_files::RedisFiles;
 use super::schedule::Schedule;
 use super::scratch::Scratch;
 use super::users::Users;
-use super::{loader, process, settings};
+use super::settings;
 use crate::app::Failure;
 use crate::app::resp::{Answer, Connection};
 use crate::app::secure::Link;
@@ -51,6 +54,10 @@ pub(super) struct RedisHost {
     is_protected: AtomicBool,
     /// The permissions that Redis would give to a dump.
     dump_mode: u32,
+    /// Between the two passes of a first start: the files of Redis before it, and their load.
+    first_start: Mutex<Option<(Known, Option<Load>)>>,
+    /// It ends when clients are admitted.
+    starting: Mutex<Option<Patience>>,
     /// Set before the first client is admitted.
     node: OnceLock<Arc<dyn Running>>,
 }
@@ -60,6 +67,10 @@ pub(super) fn connect(node: &dyn Running) -> io::Result<Connection> {
     node.connect().map(Link::Plain).map(Connection::over)
 }
 
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl RedisHost {
     pub(super) fn new(
         config: Config,
@@ -67,6 +78,7 @@ impl RedisHost {
         files: RedisFiles,
         storage: Storage,
         kinds: Vec<&'static str>,
+        starting: Patience,
     ) -> Self {
         // The mask can be read only by changing it.
         let mask = umask(Mode::RWXG | Mode::RWXO);
@@ -76,6 +88,8 @@ impl RedisHost {
             dump_mode: 0o666 & !(mask.bits() as u32),
             storage: Mutex::new(storage),
             schedule: Mutex::new(Schedule::of(&config)),
+            first_start: Mutex::default(),
+            starting: Mutex::new(Some(starting)),
             node: OnceLock::new(),
             config,
             users,
@@ -116,32 +130,30 @@ impl RedisHost {
     }
 
     fn storage(&self) -> MutexGuard<'_, Storage> {
-        self.storage.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.storage)
     }
 
     fn schedule(&self) -> MutexGuard<'_, Schedule> {
-        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.schedule)
     }
 
-    /// Loads what Redis would load. Returns whether there was anything.
-    fn load(&self, node: &dyn Running) -> io::Result<bool> {
-        let Some(source) = self.files.source()? else {
-            if matches!(self.files.existing_dump(), Ok(Some(_))) {
-                tracing::warn!(
-                    "starts empty beside {}, as Redis does with `appendonly yes`. The first save \
-                     keeps it under another name. To load it, see \"Restore a backup\" in \
-                     docs/redis-server.md",
-                    self.files.dump().display()
-                );
-            }
-            return Ok(false);
-        };
-        loader::load(&source, &self.config, node).map(|()| true)
+    /// Begins to load what Redis would load, if there is anything.
+    fn begin_load(&self) -> io::Result<Option<Load>> {
+        let source = self.files.source()?;
+        if source.is_none() && matches!(self.files.existing_dump(), Ok(Some(_))) {
+            tracing::warn!(
+                "starts empty beside {}, as Redis does with `appendonly yes`. The first save keeps \
+                 it under another name. To load it, see \"Restore a backup\" in \
+                 docs/redis-server.md",
+                self.files.dump().display()
+            );
+        }
+        source.as_ref().map(Load::begin).transpose()
     }
 
     fn fill_folder(&self, node: &dyn Running) -> io::Result<()> {
-        let known = Known::now(&self.files)?;
-        let has_loaded = self.load(node)?;
+        let (known, load) = lock(&self.first_start).take().expect("the engine has asked for keys");
+        let has_loaded = load.map(|it| it.finish(&self.config, node)).transpose()?.is_some();
         if has_loaded && Known::now(&self.files)? != known {
             return Err(io::Error::other("the files of Redis change: stop Redis, and start again"));
         }
@@ -279,6 +291,27 @@ impl Host for RedisHost {
         self.users.restricts_default()
     }
 
+    /// A server that stores nothing has no disk to begin with, so it gets all keys by commands.
+    fn first_keys(
+        &self,
+        config: &EngineConfig,
+        most: u64,
+        progress: &dyn Fn(u64, u64),
+    ) -> io::Result<Option<FirstKeys>> {
+        if !matches!(&*self.storage(), Storage::Durable(folder) if !folder.is_complete()) {
+            return Ok(None);
+        }
+        let known = Known::now(&self.files)?;
+        let mut load = self.begin_load()?;
+        let mut keys = None;
+        if let Some(load) = &mut load {
+            let most = most.max(loader::maxmemory(&self.config));
+            load.build(keys.insert(FirstKeys::new(config)), most, progress)?;
+        }
+        *lock(&self.first_start) = Some((known, load));
+        Ok(keys)
+    }
+
     fn prepare(&self, node: Arc<dyn Running>) -> io::Result<()> {
         let node = &**self.node.get_or_init(|| node);
         let mut connection = connect(node)?;
@@ -288,7 +321,7 @@ impl Host for RedisHost {
         let Storage::Durable(folder) = &mut *storage else {
             drop(storage);
             tracing::info!("stores nothing: there are no save rules, and appendonly is no");
-            return self.load(node).map(drop);
+            return self.begin_load()?.map_or(Ok(()), |load| load.finish(&self.config, node));
         };
         let own = folder.path();
         tracing::info!("stores every write in {}", own.display());
@@ -315,6 +348,7 @@ impl Host for RedisHost {
     }
 
     fn announce(&self) {
+        lock(&self.starting).take();
         for kind in &self.kinds {
             log::say(&format!("Ready to accept connections {kind}"));
         }
@@ -329,6 +363,7 @@ impl Host for RedisHost {
         if !save.is_final {
             return self.write_files(node, save);
         }
+        let _saving = Patience::ask(&self.config)?;
         let mut connection = connect(node)?;
         connection.ask(&["CLIENT", "PAUSE", LONGEST_PAUSE, "WRITE"])?;
         let written = self.write_files(node, save);

@@ -1,17 +1,21 @@
-//! Loads the files of Redis into an empty node, before any client is admitted. The first command
-//! that fails ends the load, unless it creates a search index.
+//! Loads the files of Redis into a new node, before any client is admitted. All that the
+//! [first pass](first_pass) has left is sent as commands. The first command that fails ends the
+//! load, unless it creates a search index.
 
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use driftless::backup::{Contents, Input, Place, Target};
+use driftless::backup::{Contents, Input, Place, Target, Wanted};
 use driftless::indexes::Index;
 use driftless::standalone::Running;
+use driftless_core::offline::FirstKeys;
+use driftless_core::rdb::Form;
 
 use super::config::Config;
+use super::first_pass::{self, Taken};
 use super::host::connect;
 use super::redis_files::Source;
 use crate::app::cli::load::admission::Admission;
@@ -26,21 +30,71 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The bytes of a key that an error shows.
 const SHOWN_BYTES: usize = 100;
 
-/// The error names the file, and the key or the place.
-pub(super) fn load(source: &Source, config: &Config, node: &dyn Running) -> io::Result<()> {
-    let (Source::Dump(path) | Source::Aof(path)) = source;
-    let begun = Instant::now();
-    tracing::info!("loads {}", path.display());
-    let loaded = open(source).and_then(|input| {
-        let mut connection = connect(node)?;
-        let limits = lift_limits(config, node.derived_maxmemory(), &mut connection)?;
-        let contents = send(input, &mut connection, node)?;
-        check(&contents, config)?;
-        restore_limits(&limits, &mut connection)
-    });
-    loaded.map_err(|error| io::Error::other(format!("cannot load {}: {error}", path.display())))?;
-    tracing::info!(seconds = begun.elapsed().as_secs_f64(), "has loaded {}", path.display());
-    Ok(())
+/// A load that has begun. Its errors name the file, and the key or the place.
+#[derive(Debug)]
+pub(super) struct Load {
+    path: PathBuf,
+    input: Input,
+    begun: Instant,
+    taken: Taken,
+}
+
+impl Load {
+    pub(super) fn begin(source: &Source) -> io::Result<Self> {
+        let (Source::Dump(path) | Source::Aof(path)) = source;
+        tracing::info!("loads {}", path.display());
+        let input = open(source).map_err(cannot_load(path))?;
+        Ok(Self { path: path.clone(), input, begun: Instant::now(), taken: Taken::default() })
+    }
+
+    /// The first pass, whose keys may take `most` bytes.
+    pub(super) fn build(
+        &mut self,
+        keys: &mut FirstKeys,
+        most: u64,
+        progress: &dyn Fn(u64, u64),
+    ) -> io::Result<()> {
+        let progress = adding_up(&self.input, progress);
+        let taken = first_pass::read(&mut self.input, keys, most, &progress);
+        self.taken = taken.map_err(cannot_load(&self.path))?;
+        Ok(())
+    }
+
+    /// Sends the rest to a node that has the keys of the first pass, and has evicted none.
+    pub(super) fn finish(self, config: &Config, node: &dyn Running) -> io::Result<()> {
+        let Self { path, input, begun, mut taken } = self;
+        let loaded = connect(node).and_then(|mut connection| {
+            let limits = lift_limits(config, node.derived_maxmemory(), &mut connection)?;
+            let contents = match taken.all.take() {
+                Some(contents) => contents,
+                None => send(input, taken, &mut connection, node)?,
+            };
+            check(&contents, config)?;
+            restore_limits(&limits, &mut connection)
+        });
+        loaded.map_err(cannot_load(&path))?;
+        tracing::info!(seconds = begun.elapsed().as_secs_f64(), "has loaded {}", path.display());
+        Ok(())
+    }
+}
+
+/// The `maxmemory` of the line, or 0.
+pub(super) fn maxmemory(config: &Config) -> u64 {
+    config.given("maxmemory").and_then(|it| it.parse().ok()).unwrap_or(0)
+}
+
+fn cannot_load(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::other(format!("cannot load {}: {error}", path.display()))
+}
+
+/// Takes the bytes of each read, and tells `progress` their sum and the bytes of the input.
+fn adding_up<'a>(input: &Input, progress: &'a dyn Fn(u64, u64)) -> impl Fn(u64) + use<'a> {
+    let all_bytes = input.bytes().unwrap_or(0);
+    let read_bytes = Cell::new(0);
+    move |bytes| {
+        read_bytes.update(|sum| sum + bytes);
+        progress(read_bytes.get(), all_bytes);
+    }
 }
 
 fn open(source: &Source) -> io::Result<Input> {
@@ -64,15 +118,14 @@ struct Limits<'a> {
     policy: &'a str,
 }
 
-/// Redis loads all keys whatever `maxmemory` is, and evicts only afterwards. The node has room
-/// for `most` bytes.
+/// Redis loads all keys whatever `maxmemory` is, and evicts only afterwards. The node has started
+/// without a policy, and has room for `most` bytes.
 fn lift_limits<'a>(config: &'a Config, most: u64, node: &mut Connection) -> io::Result<Limits<'a>> {
-    let bytes = config.given("maxmemory").and_then(|it| it.parse().ok()).unwrap_or(0);
+    let bytes = maxmemory(config);
     if bytes > 0 {
         let lifted = bytes.max(most).to_string();
         node.ask(&["CONFIG", "SET", "maxmemory", &lifted])?;
     }
-    node.ask(&["CONFIG", "SET", "maxmemory-policy", "noeviction"])?;
     Ok(Limits { bytes, policy: config.given("maxmemory-policy").unwrap_or("noeviction") })
 }
 
@@ -86,16 +139,20 @@ fn restore_limits(&Limits { bytes, policy }: &Limits<'_>, node: &mut Connection)
     node.ask(&["CONFIG", "SET", "maxmemory", &bytes, "maxmemory-policy", policy]).map(drop)
 }
 
-fn send(mut input: Input, connection: &mut Connection, node: &dyn Running) -> io::Result<Contents> {
-    let all_bytes = input.bytes().unwrap_or(0);
-    let read_bytes = Cell::new(0);
-    let admission = Admission::new(0, Some(replay::request_limit(connection)?));
+fn send(
+    mut input: Input,
+    taken: Taken,
+    connection: &mut Connection,
+    node: &dyn Running,
+) -> io::Result<Contents> {
+    let mut admission = Admission::new(0, Some(replay::request_limit(connection)?));
+    admission.postponed = taken.postponed;
+    let large = LargeKeys::new(0);
     let mut loader =
-        Loader { connection, admission, large: LargeKeys::new(0), batch: Vec::new(), bytes: 0 };
-    let contents = input.load(&mut loader, &|bytes| {
-        read_bytes.set(read_bytes.get() + bytes);
-        node.note_progress(read_bytes.get(), all_bytes);
-    })?;
+        Loader { connection, admission, large, taken, values: 0, batch: Vec::new(), bytes: 0 };
+    let progress = |read_bytes, all_bytes| node.note_progress(read_bytes, all_bytes);
+    let progress = adding_up(&input, &progress);
+    let contents = input.load(&mut loader, &progress)?;
     loader.flush()?;
     if let Some(postponed) = loader.admission.postponed.filter(|it| it.has_any()) {
         postponed.restore(loader.connection)?;
@@ -123,6 +180,9 @@ struct Loader<'a> {
     connection: &'a mut Connection,
     admission: Admission,
     large: LargeKeys,
+    taken: Taken,
+    /// The number of values that the files have had so far.
+    values: u64,
     batch: Vec<(Place, Words)>,
     /// Those of the batch.
     bytes: usize,
@@ -154,6 +214,11 @@ impl Target for Loader<'_> {
             self.batch.push((place, words));
         }
         if self.bytes >= BATCH_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn wants(&mut self, _: &[u8], _: Form, _: Option<u64>) -> Wanted {
+        self.values += 1;
+        if self.taken.has(self.values - 1) { Wanted::Nothing } else { Wanted::Commands }
     }
 
     fn indexes(&mut self, _: Place, all: &[Index]) -> io::Result<()> {

@@ -7,7 +7,9 @@ use std::io::{self, stderr, stdout};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::{env, process};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::time::Duration;
+use std::{env, process, thread};
 
 use driftless::log::{self, LogFormat};
 use rustix::fs::fstat;
@@ -18,6 +20,8 @@ use super::daemon::Parent;
 use crate::app::Failure;
 
 const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
+const ONE_MORE_MINUTE: &str = "EXTEND_TIMEOUT_USEC=60000000\n";
+const ASK_EVERY: Duration = Duration::from_secs(5);
 /// The `pidfile` of a daemon whose line names none.
 const USUAL_PID_FILE: &str = "/var/run/redis.pid";
 
@@ -58,9 +62,32 @@ pub(super) fn is_supervised(config: &Config) -> bool {
 
 /// Tells systemd the state of the server, such as `READY=1`.
 pub(super) fn notify(config: &Config, state: &str) {
-    let Some(address) = env::var_os(NOTIFY_SOCKET).filter(|_| is_supervised(config)) else {
-        return;
-    };
+    if is_supervised(config) {
+        tell_systemd(state);
+    }
+}
+
+/// While it lives, systemd does not time out a start or a stop. Both take longer with more keys.
+#[derive(Debug)]
+pub(super) struct Patience(#[expect(dead_code, reason = "its end ends the thread")] Sender<()>);
+
+impl Patience {
+    pub(super) fn ask(config: &Config) -> io::Result<Self> {
+        let (alive, end) = mpsc::channel();
+        if is_supervised(config) {
+            tell_systemd(ONE_MORE_MINUTE);
+            thread::Builder::new().name("systemd".into()).spawn(move || {
+                while end.recv_timeout(ASK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                    tell_systemd(ONE_MORE_MINUTE);
+                }
+            })?;
+        }
+        Ok(Self(alive))
+    }
+}
+
+fn tell_systemd(state: &str) {
+    let address = env::var_os(NOTIFY_SOCKET).unwrap_or_default();
     if let Err(error) = send(address.as_bytes(), state) {
         tracing::warn!(%error, "cannot notify systemd");
     }

@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{Form, MODULE, ModuleId, Piece, Sink as _, Version, put_payload};
 
-use super::{Place, Reading, commands, search_record};
+use super::{Place, Reading, Wanted, commands, search_record};
 use crate::backup::frame::Framer;
 use crate::backup::marks::{Note, OWNER, opcode};
 use crate::backup::script::{
@@ -194,6 +194,16 @@ impl Rdb<'_, '_, '_> {
         let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
             return bodies(framer, form, most, &mut check);
         };
+        match target.wants(key, form, expires_at) {
+            Wanted::Commands => (),
+            Wanted::Nothing => return bodies(framer, form, 0, &mut |_| Ok(())),
+            Wanted::Bodies => {
+                let most = if form == Form::String { PART_BYTES } else { most };
+                bodies(framer, form, most, &mut |body| Ok(target.body(form, body)?))?;
+                target.end_value();
+                return Ok(());
+            }
+        }
         let mut emit = |words: &[&[u8]]| target.command(place, words);
         let mut script = Script::new(key, expires_at, &mut emit);
         if form == Form::String

@@ -13,6 +13,7 @@ mod elastic;
 mod engines;
 mod eviction;
 mod examples;
+mod first_load;
 mod follow;
 mod harness;
 mod hollow;
@@ -127,6 +128,8 @@ enum Command {
     Copies(copies::Copies),
     /// Compares the processor time of a restart with that of redis-server.
     Restart(restart::Restart),
+    /// Compares the processor time of loading a dump with that of redis-server.
+    FirstLoad(first_load::FirstLoad),
     /// Flushes three busy nodes. One command must bring back every acknowledged key.
     Undo(undo::Undo),
     /// Measures the threads of a node with one engine, and with two.
@@ -268,6 +271,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::KeyRange(arguments) => key_range::run(&arguments),
         Command::Vectors(arguments) => vectors::run(&arguments),
         Command::Restart(arguments) => restart::run(&arguments),
+        Command::FirstLoad(arguments) => first_load::run(&arguments),
         Command::Drift(sizes) => sizes.run(),
         Command::Undo(flush) => flush.run(),
         Command::Engines(arguments) => engines::run(&arguments),

@@ -14,7 +14,7 @@ use crate::table::{goal, pause};
 /// Commands in one pipeline.
 const AT_ONCE: usize = 1_000;
 /// The longest time that a server may load its keys.
-const PATIENCE: Duration = Duration::from_mins(10);
+pub(crate) const PATIENCE: Duration = Duration::from_mins(10);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Restart {
@@ -64,7 +64,7 @@ fn fill(url: &str, keys: u64) -> RedisResult<()> {
 }
 
 /// The seconds of processor time of a process when it first counts its keys.
-fn time_to_serve(url: &str, process: u32, keys: u64) -> Result<f64, Failure> {
+pub(crate) fn time_to_serve(url: &str, process: u32, keys: u64) -> Result<f64, Failure> {
     let begun = Instant::now();
     loop {
         match connect(url).and_then(|mut it| cmd("DBSIZE").query::<u64>(&mut it)) {

@@ -14,7 +14,7 @@ pub(super) const AOF: &str = "--appendonly yes";
 const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
 const TAIL: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
-fn arrays(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
+pub(super) fn arrays(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for line in lines {
         put_command(&mut bytes, &line.as_ref().split(' ').collect::<Vec<_>>());

@@ -1,6 +1,7 @@
 //! The program under the name `redis-server`. `tests/redis_server.sh` compares it with Redis.
 
 mod files;
+mod first_load;
 mod growth;
 mod lines;
 mod protection;
