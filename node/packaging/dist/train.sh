@@ -87,6 +87,7 @@ commands() {
         END {
             srand(seed)
             fill[" ; "] = "\n"
+            fill["<own>"] = seed
             for (text = "the_quick_brown_fox"; length(text) < 100000;) text = text text
             while (count--) {
                 fill["<k>"] = skewed(50000)

@@ -25,8 +25,8 @@ fn each_command_of_the_training_succeeds() {
         let (name, text) = line.split_once(' ').expect("a script has a name and a text");
         mix = mix.replace(&format!("EVALSHA <{name}>"), &format!("EVAL \"{text}\""));
     }
-    let mix =
-        ["<k>", "<c>", "<n>", "<v>", "<big>"].iter().fold(mix, |mix, it| mix.replace(it, "7"));
+    let gaps = ["<k>", "<c>", "<n>", "<v>", "<big>", "<own>"];
+    let mix = gaps.iter().fold(mix, |mix, it| mix.replace(it, "7"));
     let lines = mix.lines().filter_map(|line| line.split_once(' '));
     let sent = lines.filter(|(first, _)| *first == "once" || first.parse::<u32>().is_ok());
     let commands: Vec<&str> = sent.flat_map(|(_, line)| line.split(" ; ")).collect();
@@ -40,4 +40,16 @@ fn each_command_of_the_training_succeeds() {
     let output = cli.output().expect("it starts");
     let replies = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && !replies.contains("(error)"), "{replies}");
+}
+
+/// A client of `--pipe` ends with an error if another one has changed a key that it watches.
+#[test]
+fn clients_of_the_training_watch_only_their_own_keys() {
+    let mix = file("dist/mix.txt");
+    let watched: Vec<_> =
+        mix.split(" WATCH ").skip(1).filter_map(|it| it.split_once(" ; ")).collect();
+    assert!(!watched.is_empty(), "the mix has changed its shape");
+    for key in watched.iter().flat_map(|(keys, _)| keys.split(' ')) {
+        assert!(key.contains(":<own>:"), "{key}");
+    }
 }
