@@ -65,6 +65,11 @@ impl ClusterTurn<'_> {
         self.cluster.swim.seed(address);
     }
 
+    /// Tells other members that they reach this node at another address from now on.
+    pub fn move_to(&mut self, address: SocketAddr) {
+        self.cluster.swim.move_to(address, self.out);
+    }
+
     /// Tells other members that this node leaves the cluster. Afterwards it only answers.
     pub fn leave(&mut self) {
         self.cluster.swim.leave(self.out);

@@ -48,6 +48,8 @@ pub(crate) struct Gossip {
     pub links: Arc<Links>,
     /// This node.
     pub node: NodeId,
+    /// Its address, as far as the protocol knows.
+    pub address: SocketAddr,
     /// Receives the facts about the members.
     pub status: Arc<NodeStatus>,
     /// Addresses of nodes that were silent at the start and have answered since.
@@ -74,8 +76,12 @@ impl Gossip {
                 let datagram = self.links.unwrap_gossip(from, &buffer[..length])?;
                 Some(MembershipInput::Receive(from, datagram))
             });
-            let inputs = datagram
+            let advertised = self.links.advertised();
+            let has_moved = std::mem::replace(&mut self.address, advertised) != advertised;
+            let inputs = has_moved
+                .then_some(MembershipInput::MoveTo(advertised))
                 .into_iter()
+                .chain(datagram)
                 .chain(seed.take().map(MembershipInput::Seed))
                 .chain(leaving.then_some(MembershipInput::Leave));
             recorder.membership_turn(&mut self.cluster, clock.now(), &mut out, inputs);

@@ -375,6 +375,7 @@ impl Node {
             addresses,
             links: self.links.clone(),
             node: self.settings.node,
+            address: self.settings.advertised,
             status: self.status.clone(),
             found,
         };

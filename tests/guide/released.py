@@ -64,8 +64,7 @@ def move(cluster: Cluster) -> None:
     """A machine that knows its name only as Debian does gets another address."""
     db4 = MACHINES["db4"]
     db4.move("192.0.2.14")
-    until("db4 says so", lambda: db4.run("journalctl | grep 'no longer has the address'"))
-    db4.run("systemctl restart driftless")
+    until("db4 says so", lambda: db4.run("journalctl | grep 'at a new address'"))
     until("the cluster is well", cluster.check_status)
 
 

@@ -130,6 +130,7 @@ pub enum MembershipInput<'a> {
     Receive(SocketAddr, #[serde(skip)] &'a [u8]),
     Seed(SocketAddr),
     Leave,
+    MoveTo(SocketAddr),
 }
 
 impl MembershipInput<'_> {
@@ -139,6 +140,7 @@ impl MembershipInput<'_> {
             Self::Receive(from, bytes) => turn.receive(from, bytes),
             Self::Seed(address) => turn.seed(address),
             Self::Leave => turn.leave(),
+            Self::MoveTo(address) => turn.move_to(address),
         }
     }
 }

@@ -1,17 +1,18 @@
-//! Updates about this node itself: refuting a suspicion, leaving, and duplicate processes with the
-//! same node id.
+//! Updates about this node itself: refuting a suspicion, a new address, leaving, and duplicate
+//! processes with the same node id.
 
 use core::net::SocketAddr;
 
 use super::Swim;
 use super::config::{ClusterConfig, ClusterOutputs};
-use super::member::{INCARNATION_MAX, Member, Update};
+use super::member::{INCARNATION_MAX, Member, Update, is_reachable};
 use super::message::Message;
 use crate::event::{Event, Liveness};
 use crate::time::Instant;
 
-/// The number of members that a leaving node informs directly. Gossip informs the others.
-const LEAVE_FANOUT: usize = 32;
+/// The number of members that a node informs directly when it moves or leaves. Gossip informs the
+/// others.
+const FANOUT: usize = 32;
 
 /// The state of this process in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,10 +66,26 @@ impl Swim {
             return;
         }
         self.announce(Liveness::Left, out);
-        let own = self.config.node;
-        for node in self.view.pick(&mut self.peers, LEAVE_FANOUT, Member::is_live) {
-            let to = self.view.member(node).expect("picked among members").address;
-            self.send(to, Some(own), &Message::Updates, out);
+        self.tell_members(out);
+    }
+
+    /// Takes a new address. A higher incarnation lets it replace the old one in all views.
+    pub(crate) fn move_to(&mut self, address: SocketAddr, out: &mut ClusterOutputs) {
+        assert!(is_reachable(address), "others must be able to reach the address");
+        assert_ne!(address, self.config.address, "the address is new");
+        self.config.address = address;
+        let held = self.view.member(self.config.node).expect("a node knows itself");
+        let is_the_node = match self.presence {
+            Presence::Member => true,
+            // The other process has lost its address to this one.
+            Presence::Superseded => held.address == address,
+            Presence::Left => false,
+        };
+        if is_the_node {
+            // The ack of the present probe goes to the old address.
+            self.prober.stop();
+            self.reclaim(out);
+            self.tell_members(out);
         }
     }
 
@@ -117,7 +134,7 @@ impl Swim {
         }
     }
 
-    /// Takes over as the node after the duplicate process died.
+    /// Takes over from the own entry: that of a duplicate that has died, or of an old address.
     pub(super) fn reclaim(&mut self, out: &mut ClusterOutputs) {
         let held = self.view.precedence(self.config.node).expect("a node knows itself");
         self.refute(held.incarnation, out);
@@ -149,6 +166,15 @@ impl Swim {
         for node in others {
             self.prober.add(node);
             self.prober.wake(self.now, self.config.timing.probe_every);
+        }
+    }
+
+    /// Sends this node's own entry to live members.
+    fn tell_members(&mut self, out: &mut ClusterOutputs) {
+        let own = self.config.node;
+        for node in self.view.pick(&mut self.peers, FANOUT, Member::is_live) {
+            let to = self.view.member(node).expect("picked among members").address;
+            self.send(to, Some(own), &Message::Updates, out);
         }
     }
 

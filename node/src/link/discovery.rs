@@ -32,7 +32,7 @@ impl Links {
     /// Asks the nodes at these addresses for their settings, and for the last known address of this
     /// node. `peers` may name any of their doors.
     pub(crate) async fn discover(self: &Arc<Self>, peers: &[SocketAddr]) -> Discovered {
-        let mut probed = BTreeSet::from([self.advertised]);
+        let mut probed = BTreeSet::from([self.advertised()]);
         let mut next: BTreeSet<_> = peers.iter().copied().collect();
         let mut silent = Vec::new();
         let mut found = Vec::new();

@@ -32,7 +32,7 @@ use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -83,7 +83,7 @@ pub(crate) struct Links {
     instance: u64,
     vetting: vetting::Driver,
     former: former::Former,
-    advertised: SocketAddr,
+    advertised: Mutex<SocketAddr>,
     shared: Shared,
     origin: u64,
     hash_secret: Option<u64>,
@@ -129,7 +129,7 @@ impl Links {
             instance: found.instance,
             vetting: vetting::Driver::new(settings, found),
             former: former::Former::new(settings),
-            advertised: settings.advertised,
+            advertised: Mutex::new(settings.advertised),
             shared: settings.shared.clone(),
             origin: settings.membership.origin,
             hash_secret: settings.membership.hash_secret,
@@ -288,7 +288,7 @@ impl Links {
             node: self.node,
             engine,
             instance: self.instance,
-            address: self.advertised,
+            address: self.advertised(),
             heard_at: to.and_then(|node| self.heard_at(node)),
             uptime_ms: self.uptime_ms(),
             serving: self.is_serving(),
@@ -298,6 +298,16 @@ impl Links {
             admission: Admission::default(),
             shared: self.shared.clone(),
         }
+    }
+
+    /// The address at which other nodes reach this one.
+    pub(crate) fn advertised(&self) -> SocketAddr {
+        *lock(&self.advertised)
+    }
+
+    /// Changes that address. Returns the old one.
+    pub(crate) fn advertise(&self, address: SocketAddr) -> SocketAddr {
+        std::mem::replace(&mut lock(&self.advertised), address)
     }
 
     fn is_serving(&self) -> bool {

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use tokio::sync::watch;
 
-use super::{Node, own_address};
+use super::Node;
 use crate::disk::Disks;
 use crate::error::NodeError;
 use crate::link::{Addresses, Links};
@@ -55,7 +55,7 @@ impl Node {
         tokio::select! {
             biased;
             never = self.try_certificates(addresses.clone()) => never,
-            never = own_address::watch(self.settings.advertised.ip(), &self.status) => never,
+            never = self.follow_own_address(addresses.clone()) => never,
             never = self.keep_membership(disks, addresses) => never,
         }
     }

@@ -85,6 +85,15 @@ fn source_of_route(to: IpAddr) -> Option<IpAddr> {
 }
 
 impl Settings {
+    /// The address from which this machine reaches these others, or without any, the rest of the
+    /// network. `None` if there is no route, or if the node does not listen on all addresses.
+    pub(crate) fn address_towards(&self, others: &[IpAddr]) -> Option<IpAddr> {
+        let targets = if others.is_empty() { &ELSEWHERE[..] } else { others };
+        let is_usable = |it: &IpAddr| it.is_ipv4() == self.advertised.is_ipv4() && is_remote(*it);
+        let found = targets.iter().copied().filter(is_usable).find_map(source_of_route);
+        found.filter(|it| self.own.bind.is_unspecified() && !it.is_unspecified())
+    }
+
     /// Refuses a loopback address, if peers on other machines are to reach this node there.
     pub(crate) fn check_reachable_from(&self, peers: &[SocketAddr]) -> Result<(), NodeError> {
         let own = self.advertised.ip();

@@ -38,6 +38,8 @@ pub(crate) struct AddressBook {
 #[derive(Debug, Default)]
 struct Host {
     address: Address,
+    /// The address that its gossip has.
+    announced: Address,
     /// Whether its next process gets another address, and whether an earlier one did.
     will_change: bool,
     has_changed: bool,
@@ -57,7 +59,8 @@ impl AddressBook {
             let previous = node.checked_sub(1).unwrap_or(1);
             let is_peer = |&other: &_| other != node && (!options.few_peers || other == previous);
             let peers = (0..options.nodes).filter(is_peer).collect();
-            Host { address: Address(node as u16), peers, ..Host::default() }
+            let address = Address(node as u16);
+            Host { address, announced: address, peers, ..Host::default() }
         };
         Self {
             hosts: (0..options.nodes).map(host).collect(),
@@ -87,12 +90,31 @@ impl AddressBook {
         let host = &mut self.hosts[node];
         (host.resolved, host.lookup_at, host.learned) = Default::default();
         let changed = mem::take(&mut host.will_change).then(|| self.change(node));
-        for other in (0..self.hosts.len()).filter(|other| *other != node) {
-            if self.hosts[node].has_changed || self.hosts[other].has_changed {
-                self.unconnected.add(Links::both(node, other));
-            }
-        }
+        self.hosts[node].announced = self.of(node);
+        self.disconnect(node);
         changed.map(Address::socket)
+    }
+
+    /// Gives a node another address at once, and returns that. Its process notices it later.
+    pub(crate) fn change_now(&mut self, node: usize) -> SocketAddr {
+        let address = self.change(node);
+        self.disconnect(node);
+        address.socket()
+    }
+
+    /// The address that a node's gossip has.
+    pub(super) fn announced(&self, node: usize) -> SocketAddr {
+        self.hosts[node].announced.socket()
+    }
+
+    /// The node's own address, if a lookup is due and finds a new one.
+    pub(super) fn notice_change(&mut self, node: usize, now: Time) -> Option<SocketAddr> {
+        let host = &mut self.hosts[node];
+        let is_new = now >= host.lookup_at && host.announced != host.address;
+        is_new.then(|| {
+            host.announced = host.address;
+            host.address.socket()
+        })
     }
 
     /// The new addresses of a node's peers, if a lookup is due.
@@ -132,6 +154,15 @@ impl AddressBook {
             Rare::FoundAtNewAddress.count();
         }
         connects
+    }
+
+    /// Nodes have to find each other again, unless both still have their first address.
+    fn disconnect(&mut self, node: usize) {
+        for other in (0..self.hosts.len()).filter(|other| *other != node) {
+            if self.hosts[node].has_changed || self.hosts[other].has_changed {
+                self.unconnected.add(Links::both(node, other));
+            }
+        }
     }
 
     /// Prefers an address that another node has just left, since others still send there.

@@ -129,6 +129,10 @@ impl Context<'_> {
         let mut out = self.machines.gossip_out.take().unwrap_or_default();
         out.clear();
         let mut turn = cluster.turn(time, &mut out);
+        let new_address = self.machines.address_book.notice_change(node, now);
+        if let Some(address) = new_address {
+            turn.move_to(address);
+        }
         let mut received = Vec::new();
         for (from, bytes) in gossip.inbox.drain(..) {
             received.extend(Datagram::read(CLUSTER, from.socket(), &bytes));
@@ -154,7 +158,7 @@ impl Context<'_> {
         });
         self.checkers.check_gossip(&Turn {
             node: id_of(node),
-            address: self.machines.address_book.of(node).socket(),
+            address: self.machines.address_book.announced(node),
             now: time.mono,
             timing: &self.options.gossip,
             received,

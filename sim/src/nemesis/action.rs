@@ -74,6 +74,8 @@ pub(crate) enum NodeFault {
     GracefulRestart,
     /// Its next process has another address.
     NewAddress,
+    /// It gets another address while it runs, and its connections break.
+    Move,
     Pause(Time),
     Suspend(Time),
     /// Each turn takes this long.
@@ -185,6 +187,7 @@ impl NodeFault {
             Self::Start => format!("start {node}"),
             Self::GracefulRestart => format!("graceful-restart {node}"),
             Self::NewAddress => format!("new-address {node}"),
+            Self::Move => format!("move {node}"),
             Self::Pause(span) => format!("pause {node} {}", For(span)),
             Self::Suspend(span) => format!("suspend {node} {}", For(span)),
             Self::SlowCpu(turn, span) => {

@@ -1,4 +1,4 @@
-//! Nodes that return at other addresses, as pods do.
+//! Nodes that return at other addresses, as pods do, or that get one while they run.
 
 use driftless_core::rng::{Chance, Seed};
 
@@ -9,7 +9,7 @@ use crate::nemesis::steps::FaultStep;
 
 impl Draw<'_> {
     /// In a quarter of the seeds, each node loses its address up to three times. Other faults bring
-    /// the restarts at which that shows.
+    /// the restarts at which that shows. In half of these seeds, running nodes get new addresses too.
     pub(crate) fn schedule_new_addresses(&mut self) {
         let options = self.target.options();
         let chance = &mut Chance::new(Seed::from_number(options.seed), stream::ADDRESSES);
@@ -23,6 +23,12 @@ impl Draw<'_> {
                 if chance.chance(3, 4) {
                     self.later(pause, FaultStep::Aside(Action::Node(node, NodeFault::NewAddress)));
                 }
+            }
+        }
+        if chance.chance(1, 2) {
+            for _ in 0..chance.between(1, 3) {
+                let action = Action::Node(chance.up_to(nodes as u64 - 1) as usize, NodeFault::Move);
+                self.later(chance.up_to(most), FaultStep::Aside(action));
             }
         }
     }

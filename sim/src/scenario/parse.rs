@@ -182,6 +182,7 @@ impl Parser<'_> {
             "resume" => on_each([self.target()?], World::resume),
             "graceful-restart" => Action::OnNodes(vec![self.target()?], NodeFault::GracefulRestart),
             "new-address" => Action::OnNodes(self.targets()?, NodeFault::NewAddress),
+            "move" => Action::OnNodes(self.targets()?, NodeFault::Move),
             "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
             "corrupt-memory" => on_each([self.target()?], applying(NodeFault::CorruptMemory)),
             "limit-memory" => {

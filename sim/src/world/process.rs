@@ -39,6 +39,15 @@ const SHARES_FROM: usize = 4;
 const SHORTEST_LEASE: Span = Span::millis(100);
 
 impl World {
+    /// Gives a node another address at once, as a container gets when its network is reconnected.
+    pub(crate) fn change_address(&mut self, node: usize) {
+        let address = self.machines.address_book.change_now(node);
+        tell!(self, Party::node(node), Kind::Harm, "has the new address {address}");
+        if self.machines.nodes[node].up {
+            self.machines.reset_all(node);
+        }
+    }
+
     /// Starts a process, unless it runs or its node is permanently broken.
     pub fn start(&mut self, node: usize) {
         if self.machines.nodes[node].up || self.machines.nodes[node].abandoned {

@@ -4,7 +4,7 @@
 //! * It suspects a member only after a ping that stayed unanswered for a whole period.
 //! * It declares a suspect dead after the timeout that its accusers leave: no sooner, and no later.
 //! * It forgets only a member that has been dead for long.
-//! * It raises its own incarnation only to refute an update.
+//! * It raises its own incarnation only to refute an update, or for a new address.
 //!
 //! Finds: `SuspectsAtTimeout`, `SuspicionForever`.
 
@@ -116,7 +116,8 @@ fn check_change(
         let Some(earlier) = earlier else { return Ok(()) };
         let was_superseded = step.before[&node].address != step.turn.address;
         let is_accused = step.heard_of(node).any(|it| it.belief >= earlier.belief);
-        require!(step.turn.leaves || was_superseded || is_accused, "refutes what nobody has said");
+        let has_news = step.turn.leaves || step.moves_from.is_some();
+        require!(has_news || was_superseded || is_accused, "refutes what nobody has said");
         return Ok(());
     }
     match belief.liveness {

@@ -49,6 +49,8 @@ pub(crate) struct Gossip {
 #[derive(Debug, Default)]
 struct Node {
     view: View,
+    /// Its address in the last turn.
+    address: Option<SocketAddr>,
     health: u32,
     has_left: bool,
     wake_at: Option<Instant>,
@@ -77,6 +79,8 @@ struct Step<'a> {
     /// The monotonic clock, less the time for which the process was suspended.
     awake: Instant,
     was_suspended: bool,
+    /// Its old address, if it has got another in this turn.
+    moves_from: Option<SocketAddr>,
     has_left: bool,
 }
 
@@ -106,6 +110,7 @@ impl Gossip {
             health_before: node.health,
             awake: Instant(turn.now.0 - node.suspended.0),
             was_suspended,
+            moves_from: node.address.replace(turn.address).filter(|old| *old != turn.address),
             has_left: node.has_left,
         };
         let failed = node.probes.fails(step);
@@ -153,6 +158,7 @@ impl Step<'_> {
             it.address != self.turn.address && it.belief.is_live() && is_newer
         };
         !self.has_left
+            && self.moves_from.is_none()
             && own.into_iter().flatten().all(is_own)
             && !self.heard_of(self.turn.node).any(is_rival)
     }

@@ -4,9 +4,9 @@
 //!   an unknown member that is about to be forgotten.
 //! * It refutes each accusation of itself.
 //! * Its next pings carry a change, but not for ever. They name the accusers of a suspect.
-//! * A node that leaves tells all live members.
+//! * A node that leaves, or gets a new address, tells all live members.
 //!
-//! Finds: `RefuteWithoutIncarnation`.
+//! Finds: `RefuteWithoutIncarnation`, `OldAddressForever`.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +31,7 @@ impl News {
         let mut updates = step.turn.sent.iter().flat_map(|it| &it.updates);
         updates.try_for_each(|update| names_accusers(step, update, grounds))?;
         says_goodbye(step)?;
+        tells_new_address(step)?;
         self.check_gossip(step)
     }
 
@@ -100,6 +101,19 @@ fn names_accusers(step: &Step<'_>, update: &Update, grounds: &Grounds) -> Result
     };
     require!(named.iter().all(|it| known.contains(it)), "makes up an accuser of node {}", node.0);
     require!(named.len() >= least, "leaves out an accuser of node {}", node.0);
+    Ok(())
+}
+
+fn tells_new_address(step: &Step<'_>) -> Result<(), String> {
+    let own = step.turn.node;
+    let held = step.before.get(&own).filter(|it| Some(it.address) == step.moves_from);
+    let Some(held) = held.filter(|_| !step.has_left) else { return Ok(()) };
+    let is_news =
+        |it: &Update| it.node == own && it.address == step.turn.address && it.belief > held.belief;
+    for (node, entry) in step.steadily_live() {
+        let is_told = step.sent_to(entry.address).flat_map(|it| &it.updates).any(is_news);
+        require!(is_told, "does not tell node {} of its new address", node.0);
+    }
     Ok(())
 }
 

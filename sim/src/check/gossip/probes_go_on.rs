@@ -59,7 +59,8 @@ struct Favour {
 impl Probes {
     /// The member whose probe ends unanswered in this turn, with its incarnation.
     pub(super) fn fails(&self, step: &Step<'_>) -> Option<(NodeId, u64)> {
-        let own = self.own.filter(|it| it.ends_at <= step.awake && !step.has_left)?;
+        let is_given_up = step.has_left || step.moves_from.is_some();
+        let own = self.own.filter(|it| it.ends_at <= step.awake && !is_given_up)?;
         ack_of(step, own.probe).is_none().then_some((own.probe.target, own.incarnation))
     }
 

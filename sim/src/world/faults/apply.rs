@@ -64,6 +64,7 @@ impl World {
             }
             NodeFault::GracefulRestart => self.retire_and_restart(node),
             NodeFault::NewAddress => self.machines.address_book.change_at_start(node),
+            NodeFault::Move => self.change_address(node),
             NodeFault::Pause(span) => self.pause_for(node, span),
             NodeFault::Suspend(span) => self.suspend_machine(node, span),
             NodeFault::SlowCpu(turn, span) => {
