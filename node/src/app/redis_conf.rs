@@ -137,6 +137,11 @@ impl Reader {
 
     fn file(&mut self, path: &Path, depth: usize) -> Result<(), String> {
         let place = path.display().to_string();
+        // Docker makes a folder in place of a missing file that it mounts, and Redis takes that.
+        if path.is_dir() && self.enters_dirs {
+            eprintln!("driftless: {place} is a folder, and so has no directives");
+            return Ok(());
+        }
         let file = File::open(path).map_err(|error| format!("cannot open {place}: {error}"))?;
         self.text(&place, file, depth)
     }

@@ -14,6 +14,7 @@ mod host;
 mod identity;
 mod listeners;
 mod loader;
+mod modules;
 mod process;
 mod redis_files;
 mod schedule;

@@ -10,6 +10,7 @@ use std::path::Path;
 use driftless_core::FileId;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
+use rustix::process::geteuid;
 
 use super::LOGINS;
 use super::claim::{ADDRESSES, IDENTITY};
@@ -37,11 +38,14 @@ pub(crate) fn is_damage(error: &io::Error) -> bool {
 }
 
 /// An error, with the next step if its kind has one.
-pub(crate) fn with_advice(error: &io::Error) -> String {
+#[doc(hidden)]
+pub fn with_advice(error: &io::Error) -> String {
+    let uid = geteuid().as_raw();
     let advice = match error.kind() {
-        ErrorKind::PermissionDenied => {
-            "give this user all rights on the data directory and its files, as with `chown -R`"
-        }
+        ErrorKind::PermissionDenied => &format!(
+            "this process has uid {uid}: give that user all rights on the data directory and its \
+             files, as with `chown -R {uid}`, or run as their owner, as with `user:` in Compose"
+        ),
         ErrorKind::ReadOnlyFilesystem => "mount its volume for writing",
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free space on its volume",
         _ => return error.to_string(),

@@ -1,12 +1,11 @@
 //! The directives of one start, checked against their table.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
-use driftless_core::command::types::MODULE_TYPES;
 use driftless_core::room::parse_bytes;
 
 use super::directives::{self, Form, Row, Use};
+use super::modules::Module;
 use crate::app::redis_conf::{Directive, split};
 
 /// CONFIG GET shows no secret, and the node's own value where that may differ from the line.
@@ -22,11 +21,8 @@ const NOT_SHOWN: [&str; 9] = [
     "tls-key-file-pass",
 ];
 
-/// The packages of Redis 8 load these for everybody, so such a line does not show that a client
-/// needs them. A key of a type that Driftless lacks ends the start.
-const BUNDLED_MODULES: [&str; 4] = ["redisbloom", SEARCH_MODULE, "redistimeseries", "rejson"];
-/// It is built in, although it has no type of keys.
-const SEARCH_MODULE: &str = "redisearch";
+/// The classes of keyspace events that Redis 8 has added, and that the node does not have.
+const MISSING_EVENTS: [char; 7] = ['o', 'c', 'a', 'S', 'T', 'I', 'V'];
 
 /// The last value of each directive, and all users.
 #[derive(Debug, Default)]
@@ -34,7 +30,9 @@ pub(super) struct Config {
     given: BTreeMap<&'static str, (&'static Row, String)>,
     pub(super) users: Vec<Directive>,
     /// The bundled modules that the line loads.
-    modules: Vec<&'static str>,
+    modules: Vec<Module>,
+    /// Where the node takes the nearest value that it has.
+    warnings: Vec<String>,
 }
 
 impl Config {
@@ -91,6 +89,7 @@ impl Config {
         let value = |(name, row): (&'static str, &Row)| match row.usage {
             _ if NOT_SHOWN.contains(&name) || matches!(name, "user" | "loadmodule") => None,
             Use::Own(_) => Some((name, self.text(name).to_owned())),
+            Use::Idle(_) if name.ends_with('*') => None,
             Use::Idle(_) => Some((name, self.given(name)?.to_owned())),
             Use::Setting(_) | Use::Refused { .. } => None,
         };
@@ -104,12 +103,9 @@ impl Config {
                 tracing::info!("ignores {name}: {reason}");
             }
         }
-        for module in &self.modules {
-            if *module == SEARCH_MODULE || MODULE_TYPES.iter().any(|row| row.module == *module) {
-                tracing::info!("ignores loadmodule: the commands of {module} are built in");
-            } else {
-                tracing::warn!("ignores loadmodule: the commands of {module} are missing");
-            }
+        self.modules.iter().for_each(Module::log);
+        for warning in &self.warnings {
+            tracing::warn!("{warning}");
         }
         let reason = "ignores databases: there are always 16";
         match self.number::<u32>("databases") {
@@ -123,10 +119,10 @@ impl Config {
         let (name, row) =
             directives::find(&directive.name).ok_or(match directive.name.as_str() {
                 "include" => "wrong number of arguments",
-                name if name.contains('.') => {
-                    "modules are not supported, and neither are their settings"
+                _ => {
+                    "bad directive: Driftless knows none of this name in Redis, Valkey or their \
+                      bundled modules"
                 }
-                _ => "bad directive: neither Redis nor Valkey has one of this name",
             })?;
         let value = value_of(row.form, &directive.values);
         if let Use::Refused { but, way_out } = row.usage
@@ -137,7 +133,16 @@ impl Config {
         let mut value = value?;
         match name {
             "user" => self.users.push(directive.clone()),
-            "loadmodule" => self.modules.push(bundled_module(&directive.values[0])?),
+            "loadmodule" => self.load_module(directive)?,
+            "maxmemory-policy" if value.ends_with("-lrm") => {
+                value = value.replace("-lrm", "-lru");
+                self.warnings.push(format!("evicts by {value}, so a read also keeps a key"));
+            }
+            "notify-keyspace-events" if value.contains(MISSING_EVENTS) => {
+                let missing: String = value.matches(MISSING_EVENTS).collect();
+                self.warnings.push(format!("sends no keyspace events of the classes {missing}"));
+                value = value.replace(MISSING_EVENTS, "");
+            }
             "save" => value = self.with_earlier_rules(&value)?,
             "dbfilename" if value.is_empty() => (),
             "dbfilename" | "appendfilename" | "appenddirname" if !is_file_name(&value) => {
@@ -146,6 +151,19 @@ impl Config {
             _ => (),
         }
         self.given.insert(name, (row, value));
+        Ok(())
+    }
+
+    /// The arguments of a module count as the directives that they stand for.
+    fn load_module(&mut self, Directive { place, values, .. }: &Directive) -> Result<(), String> {
+        let words = if let [all] = &values[..] { split(all.as_bytes())? } else { values.clone() };
+        let (path, arguments) = words.split_first().ok_or("it takes the path of a module")?;
+        let module = Module::at(path)?;
+        for (argument, name, value) in module.directives(arguments)? {
+            let directive = Directive { place: place.clone(), name, values: vec![value] };
+            self.take(&directive).map_err(|problem| format!("{argument}: {problem}"))?;
+        }
+        self.modules.push(module);
         Ok(())
     }
 
@@ -164,12 +182,6 @@ impl Config {
         let earlier = self.given("save").filter(|_| !words.is_empty()).unwrap_or_default();
         Ok(earlier.split_whitespace().chain(words).collect::<Vec<_>>().join(" "))
     }
-}
-
-fn bundled_module(path: &str) -> Result<&'static str, &'static str> {
-    let name = Path::new(path).file_stem().unwrap_or_default();
-    let found = BUNDLED_MODULES.into_iter().find(|module| name == *module);
-    found.ok_or("Driftless does not support modules: remove the line if no client needs this one")
 }
 
 fn is_file_name(name: &str) -> bool {

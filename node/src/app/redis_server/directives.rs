@@ -1,6 +1,5 @@
-//! The table of the directives of Redis up to 8.8 and Valkey up to 9.1, and what each does here.
-
-use driftless_core::room::Policy;
+//! The table of the directives of Redis up to 8.10, Valkey up to 9.1 and their modules, and what
+//! each does here.
 
 use super::schedule::USUAL_RULES;
 use Form::{Bytes, Choice, Number, Text, Words};
@@ -9,7 +8,7 @@ use Use::{Idle, Own, Refused, Setting};
 /// Directives that have the same form and the same use.
 #[derive(Debug)]
 pub(super) struct Row {
-    /// With spaces between them.
+    /// With spaces between them. One that ends in `*` stands for all that begin so.
     names: &'static str,
     pub(super) form: Form,
     pub(super) usage: Use,
@@ -47,6 +46,19 @@ const COUNT: Form = Number(0, i32::MAX as i64);
 const INTEGER: Form = Number(i64::MIN, i64::MAX);
 const PORT: Form = Number(0, 65_535);
 
+const POLICIES: &[&str] = &[
+    "volatile-lru",
+    "volatile-lfu",
+    "volatile-lrm",
+    "volatile-random",
+    "volatile-ttl",
+    "allkeys-lru",
+    "allkeys-lfu",
+    "allkeys-lrm",
+    "allkeys-random",
+    "noeviction",
+];
+
 const LOG: Use = Idle("every write goes to a log, which the node shortens by itself");
 const MEMORY: Use = Idle("the node has its own encodings and memory management");
 const REPLICATION: Use = Idle("this server has no replicas, and is no part of a Redis Cluster");
@@ -54,6 +66,8 @@ const PROCESS: Use = Idle("it tunes a part of Redis that the node does not have"
 const LIMITS: Use = Idle("the node derives its limits for clients from its memory");
 const LOGGING: Use = Idle("the log has one format, and goes to logfile or the standard output");
 const ABSENT: Use = Idle("the node lacks the commands that it concerns");
+
+const SEARCH: Use = Idle("it changes no hit, because a query is always exact and complete");
 
 const fn row(names: &'static str, form: Form, usage: Use) -> Row {
     Row { names, form, usage }
@@ -102,7 +116,7 @@ static ROWS: &[Row] = &[
     row("loadmodule", Words, Own("")),
     // Settings of the node.
     row("maxmemory", Bytes, Setting("maxmemory")),
-    row("maxmemory-policy", Choice(&Policy::NAMES), Setting("maxmemory-policy")),
+    row("maxmemory-policy", Choice(POLICIES), Setting("maxmemory-policy")),
     row("maxmemory-clients", Text, Own("0")),
     row("maxclients", Number(1, i32::MAX as i64), Setting("max-clients")),
     row("timeout", COUNT, Setting("client-timeout")),
@@ -139,7 +153,75 @@ static ROWS: &[Row] = &[
     ),
     row("rdma-port", PORT, refused(&["0"], "use TCP")),
     row("import-mode", YES_NO, refused(&["no"], "copy the keys with `driftless follow`")),
+    row("preload-file", Text, refused(&[""], "see \"Restore a backup\" in docs/redis-server.md")),
+    row("client-default-resp", Text, refused(&["2"], "let the clients send HELLO 3")),
+    row("gopher-enabled", YES_NO, refused(&["no"], "remove the line")),
+    // What would change the hits of a query.
+    row("search-default-dialect", Text, refused(&["1"], "let each query name its DIALECT")),
+    row("search-default-scorer", Text, refused(&["BM25STD", "BM25"], "hits are ranked by BM25")),
+    row("search-min-stem-len", Text, refused(&["4"], "use NOSTEM or VERBATIM for exact words")),
+    row(
+        "search-min-prefix search.tag-min-prefix-length",
+        Text,
+        refused(&["1", "2"], "remove it, if a shorter prefix may have hits"),
+    ),
+    // A prefix matches all its words here, so Redis comes closer to that with a higher limit.
+    row("search-max-prefix-expansions search.max-term-expansions", Number(200, i64::MAX), SEARCH),
+    row("search-multi-text-slop", Text, refused(&["100"], "no phrase spans two values")),
+    row("search-_numeric-compress", Text, refused(&["no", "false"], "numbers are always exact")),
+    row("search-monitor-expiration", Text, refused(&["yes"], "an expired key is never a hit")),
+    row(
+        "search-ext-load search-friso-ini search.emulate-release",
+        Text,
+        refused(&[""], "remove it, if the queries need only what docs/search.md describes"),
+    ),
     // What has no meaning here.
+    row(
+        "search-_bg-index-mem-pct-thr search-_bg-index-oom-pause-time \
+         search-_fallback-to-main-thread-when-block-client-unavailable \
+         search-_free-resource-on-thread search-_info-on-zero-indexes \
+         search-_max-foreground-timeout-limit search-_max-trim-delay-ms search-_min-trim-delay-ms \
+         search-_numeric-ranges-parents search-_print-profile-clock \
+         search-_prioritize-intersect-union-children search-_trimming-state-check-delay-ms \
+         search-bg-index-sleep-duration-us search-bg-index-sleep-gap search-bm25std-tanh-factor \
+         search-conn-per-shard search-connect-timeout search-cursor-max-idle \
+         search-cursor-reply-threshold search-disk-* search-enable-unstable-features \
+         search-fork-gc-clean-threshold search-fork-gc-retry-interval search-fork-gc-run-interval \
+         search-fork-gc-sleep-before-exit search-gc-scan-size search-index-cursor-limit \
+         search-indexer-yield-every-ops search-io-threads search-max-aggregate-groups \
+         search-max-aggregate-results search-max-doctablesize search-min-operation-workers \
+         search-min-phonetic-term-len search-no-gc search-no-mem-pools search-on-oom \
+         search-on-timeout search-partial-indexed-docs search-raw-docid-encoding search-threads \
+         search-tiered-hnsw-buffer-limit search-timeout search-topology-validation-timeout \
+         search-union-iterator-heap search-vss-max-resize search-workers \
+         search-workers-priority-bias-threshold",
+        Text,
+        SEARCH,
+    ),
+    row(
+        "search.async-fanout-threshold search.default-timeout-ms search.drain-mutation-queue-* \
+         search.enable-consistent-results search.enable-partial-results search.fanout-* \
+         search.ft-info-* search.high-priority-weight search.hnsw-allow-replace-deleted \
+         search.hnsw-block-size search.hnsw-validation-enable \
+         search.local-fanout-queue-wait-threshold search.log-level \
+         search.max-mutation-queue-size-on-restore search.max-query-queue-depth \
+         search.max-worker-suspension-secs search.mutation-weight-* \
+         search.prefiltering-threshold-ratio search.reader-threads search.search-result-* \
+         search.skip-corrupted-internal-update-entries search.skip-rdb-load \
+         search.text-rax-target-mutex-pool-size search.thread-pool-wait-time-samples \
+         search.use-coordinator search.utility-threads search.writer-threads",
+        Text,
+        SEARCH,
+    ),
+    row(
+        "json.max-document-size json.max-path-limit search-max-search-results \
+         search.max-attributes search.max-indexes search.max-nonvector-search-results-fetched \
+         search.max-numeric-field-length search.max-prefixes search.max-tag-field-length \
+         search.max-vector-* search.query-string-bytes search.query-string-depth",
+        Text,
+        Idle("documents, indexes and queries have the limits in docs/limits.md"),
+    ),
+    row("bf-* bf.* cf-* ts-*", Text, ABSENT),
     row(
         "aof-disable-auto-gc aof-rewrite-incremental-fsync aof-timestamp-enabled \
          aof-use-rdb-preamble no-appendfsync-on-rewrite rdb-save-incremental-fsync rdbchecksum \
@@ -152,8 +234,8 @@ static ROWS: &[Row] = &[
     row("rdb-version-check sanitize-dump-payload", Text, Idle("all payloads are checked in full")),
     row(
         "activedefrag activerehashing disable-thp jemalloc-bg-thread key-memory-histograms \
-         lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del \
-         lazyfree-lazy-user-del lazyfree-lazy-user-flush",
+         lazyexpire-nested-arbitrary-keys lazyfree-lazy-eviction lazyfree-lazy-expire \
+         lazyfree-lazy-server-del lazyfree-lazy-user-del lazyfree-lazy-user-flush",
         YES_NO,
         MEMORY,
     ),
@@ -161,7 +243,10 @@ static ROWS: &[Row] = &[
         "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us \
          active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper \
          active-expire-effort array-slice-size array-sparse-kmax array-sparse-kmin \
-         hash-max-listpack-entries hash-max-ziplist-entries lfu-decay-time lfu-log-factor \
+         hash-max-listpack-entries hash-max-template-entries hash-max-ziplist-entries \
+         hash-min-template-entries hash-rdb-load-max-template-entries \
+         hash-rdb-load-min-template-entries hash-rdb-load-template-disassembly-threshold \
+         lfu-decay-time lfu-log-factor \
          list-compress-depth list-max-listpack-size list-max-ziplist-entries list-max-ziplist-size \
          list-max-ziplist-value maxmemory-eviction-tenacity maxmemory-samples \
          set-max-intset-entries set-max-listpack-entries stream-node-max-entries \
@@ -180,7 +265,7 @@ static ROWS: &[Row] = &[
         "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down \
          cluster-allow-replica-migration cluster-replica-no-failover cluster-require-full-coverage \
          cluster-slave-no-failover dual-channel-replication-enabled rdb-del-sync-files \
-         repl-disable-tcp-nodelay repl-diskless-sync repl-mptcp replica-announced \
+         repl-disable-tcp-nodelay repl-diskless-sync repl-mptcp repl-rdb-channel replica-announced \
          replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush \
          replica-read-only replica-serve-stale-data slave-ignore-maxmemory slave-lazy-flush \
          slave-read-only slave-serve-stale-data tls-cluster tls-replication",
@@ -194,18 +279,18 @@ static ROWS: &[Row] = &[
          cluster-announce-human-nodename cluster-announce-ip cluster-announce-port \
          cluster-announce-tls-port cluster-blacklist-ttl cluster-compatibility-sample-ratio \
          cluster-config-file cluster-config-save-behavior cluster-databases \
-         cluster-link-sendbuf-limit cluster-manual-failover-timeout cluster-migration-barrier \
-         cluster-node-timeout cluster-port cluster-preferred-endpoint-type \
+         cluster-link-sendbuf-limit cluster-manual-failover-timeout cluster-message-gossip-perc \
+         cluster-migration-barrier cluster-node-timeout cluster-ping-interval cluster-port \
+         cluster-preferred-endpoint-type \
          cluster-replica-validity-factor cluster-slave-validity-factor \
-         cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len \
-         cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled masterauth \
+         cluster-slot-migration-* cluster-slot-stats-enabled masterauth \
          masteruser min-replicas-max-lag min-slaves-max-lag primaryauth primaryuser \
          propagation-error-behavior repl-backlog-size repl-backlog-ttl repl-diskless-load \
          repl-diskless-sync-delay repl-diskless-sync-max-replicas repl-ping-replica-period \
          repl-ping-slave-period repl-timeout replica-announce-ip replica-announce-port \
          replica-full-sync-buffer-limit replica-priority shutdown-timeout slave-announce-ip \
          slave-announce-port slave-priority slot-migration-max-failover-repl-bytes socket-mark-id \
-         tls-client-cert-file tls-client-key-file tls-client-key-file-pass",
+         tls-client-cert-file tls-client-key-file tls-client-key-file-pass tls-expected-peer-name",
         Text,
         REPLICATION,
     ),
@@ -232,6 +317,20 @@ static ROWS: &[Row] = &[
         Text,
         PROCESS,
     ),
+    row(
+        "debug-context enable-debug-assert io-threads-always-active key-load-delay \
+         loading-process-events-interval-bytes min-io-threads-avoid-copy-reply \
+         min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded \
+         rdb-key-save-delay req-res-logfile use-exit-on-panic watchdog-period",
+        Text,
+        PROCESS,
+    ),
+    row("lua-replicate-commands", Text, Idle("a script has the same effect on each replica")),
+    row(
+        "lua-enable-deprecated-api lua-enable-insecure-api",
+        YES_NO,
+        Idle("a script that calls getfenv, setfenv or newproxy gets an error"),
+    ),
     row("latency-tracking-info-percentiles oom-score-adj-values rdma-bind", Words, PROCESS),
     row("tls-key-file-pass", Text, Idle("the key of tls-key-file must not be encrypted")),
     row("busy-reply-threshold lua-time-limit", INTEGER, Idle("scripts have a limit of steps")),
@@ -241,7 +340,8 @@ static ROWS: &[Row] = &[
     row("always-show-logo hide-user-data-from-log syslog-enabled", YES_NO, LOGGING),
     row("log-format log-timestamp-format syslog-facility syslog-ident", Text, LOGGING),
     row(
-        "commandlog-execution-slower-than commandlog-large-reply-max-len \
+        "backup-sealed-ttl backupdirname \
+         commandlog-execution-slower-than commandlog-large-reply-max-len \
          commandlog-large-request-max-len commandlog-reply-larger-than \
          commandlog-request-larger-than commandlog-slow-execution-max-len \
          enable-module-command enable-protected-configs stream-idmp-duration stream-idmp-maxsize \
@@ -258,7 +358,8 @@ pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static Row)> {
 
 /// The directive of this name, in small letters.
 pub(super) fn find(name: &str) -> Option<(&'static str, &'static Row)> {
-    all().find(|(known, _)| *known == name)
+    let fits = |known: &str| known.strip_suffix('*').is_some_and(|start| name.starts_with(start));
+    all().find(|(known, _)| *known == name || fits(known))
 }
 
 /// Whether Redis or Valkey has a directive of this name.
@@ -270,13 +371,21 @@ pub(in crate::app) fn is_directive(name: &str) -> bool {
 mod tests {
     use std::collections::BTreeSet;
 
+    use driftless_core::room::Policy;
+
     use super::*;
+
+    #[test]
+    fn each_policy_of_the_node_can_be_chosen() {
+        assert!(Policy::NAMES.iter().all(|name| POLICIES.contains(name)));
+    }
 
     #[test]
     fn each_directive_has_one_row() {
         let mut seen = BTreeSet::new();
         for (name, row) in all() {
             assert!(!name.is_empty() && seen.insert(name), "{name:?}");
+            assert_eq!(find(name).map(|(found, _)| found), Some(name), "a `*` hides it");
             if let Setting(setting) = row.usage {
                 driftless::settings::find(setting);
             }

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use driftless::NodeError;
-use driftless::disk::{RECORD_FILE, create_directory, private_draft};
+use driftless::disk::{RECORD_FILE, create_directory, private_draft, with_advice};
 use serde::{Deserialize, Serialize};
 
 use super::aof::TempAof;
@@ -133,8 +133,13 @@ impl Folder {
             None => vacant_path(files),
         };
         create_directory(&path).map_err(|error| {
-            let way_out = "choose another dir, or store nothing with `--save \"\"`";
-            io::Error::other(format!("cannot create {}: {error}: {way_out}", path.display()))
+            let owner = fs::metadata(&files.dir).map_or(0, |dir| dir.uid());
+            io::Error::other(format!(
+                "cannot create {} in a dir of uid {owner}: {}. Or choose another dir, or store \
+                 nothing with `--save \"\"`",
+                path.display(),
+                with_advice(&error)
+            ))
         })?;
         let lock = lock(&path)?;
         let record = Record { folder: name_of(&path), ..Record::read(&path)?.unwrap_or_default() };

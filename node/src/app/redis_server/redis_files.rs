@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+use driftless::disk::with_advice;
+
 use super::config::Config;
 use super::dump::is_own;
 
@@ -205,5 +207,7 @@ pub(super) fn digest(paths: &[PathBuf]) -> io::Result<String> {
 
 /// Adds a path to an error, for `map_err`.
 pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> io::Error {
-    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+    move |error| {
+        io::Error::new(error.kind(), format!("{}: {}", path.display(), with_advice(&error)))
+    }
 }

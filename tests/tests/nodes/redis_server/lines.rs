@@ -34,6 +34,7 @@ fn a_line_that_cannot_be_honoured_ends_the_start_and_leaves_no_file() {
     let dir = Dir::new();
     dir.write("typo.conf", "port 1\n\nrequirepas swordfish\n");
     dir.write("loop.conf", "include loop.conf");
+    dir.write("valkey.conf", "loadmodule libsearch.so --use-coordinator --tag-min-prefix-length=3");
     for (line, cause) in [
         ("typo.conf", "typo.conf, line 3: requirepas: bad directive"),
         ("loop.conf", "include each other"),
@@ -42,6 +43,21 @@ fn a_line_that_cannot_be_honoured_ends_the_start_and_leaves_no_file() {
         ("--cluster-enabled yes", "cluster-port"),
         ("--rename-command flushall \"\"", "ACL rule"),
         ("--loadmodule /lib/mine.so", "remove the line"),
+        (
+            "--loadmodule redisearch.so NOGC default_dialect 2",
+            "default_dialect: Driftless does not",
+        ),
+        (
+            "--loadmodule redisearch.so MAXEXPANSIONS 10",
+            "MAXEXPANSIONS: it takes a number from 200",
+        ),
+        ("--loadmodule redisearch.so TIMEOUT 1 NEWS 2", "does not know the argument \"NEWS\""),
+        ("valkey.conf", "--tag-min-prefix-length: Driftless does not support"),
+        ("--search-default-dialect 2", "name its DIALECT"),
+        ("--search-default-scorer TFIDF", "BM25"),
+        ("--search-min-stem-len 6", "VERBATIM"),
+        ("--search-timout 1", "bad directive"),
+        ("--preload-file rdb:/backup.rdb", "Restore a backup"),
         ("--min-replicas-to-write 1", "three nodes"),
         ("--appendonly maybe", "one of: yes, no"),
         ("--maxmemory 1xb", "memory value"),
@@ -59,6 +75,34 @@ fn a_line_that_cannot_be_honoured_ends_the_start_and_leaves_no_file() {
         assert_has(&said, cause);
         assert!(!said.contains("swordfish") && !dir.has("driftless"), "{line}: {said}");
     }
+}
+
+#[test]
+fn the_directives_of_redis_8_and_its_modules_start_a_server() {
+    let dir = Dir::new();
+    let file = "maxmemory-policy allkeys-lrm\nnotify-keyspace-events KEgoc\nwatchdog-period 0\n\
+                lua-replicate-commands yes\nhash-min-template-entries 4\nbf-error-rate 0.1\n\
+                search-timeout 2000\nsearch-default-dialect 1\nsearch.reader-threads 4\n\
+                loadmodule /lib/libjson.so\nloadmodule /lib/libsearch.so --writer-threads 2\n\
+                loadmodule redisearch.so NOGC MAXEXPANSIONS 900 ON_TIMEOUT fail MINPREFIX 1\n";
+    dir.write("redis.conf", file);
+    let server = dir.start("redis.conf");
+    assert_eq!(
+        server.ask("config get maxmemory-policy notify-keyspace-events bf-*"),
+        "maxmemory-policy allkeys-lru notify-keyspace-events gKE"
+    );
+    for warning in ["evicts by allkeys-lru", "no keyspace events of the classes oc"] {
+        assert_has(&server.output(), warning);
+    }
+}
+
+#[test]
+fn a_folder_in_place_of_the_file_has_no_directives() {
+    let dir = Dir::new();
+    dir.write("redis.conf/other", "requirepass swordfish");
+    let server = dir.start("redis.conf");
+    assert_eq!(server.ask("ping"), "PONG");
+    assert_has(&server.output(), "redis.conf is a folder");
 }
 
 #[test]
@@ -92,10 +136,15 @@ fn systemd_learns_of_the_start_and_of_the_stop() {
     let mut command = Command::new(binary());
     command.arg("redis-server").env("NOTIFY_SOCKET", dir.0.join("notify"));
     let server = dir.spawn_by(command, "--supervised systemd --daemonize yes");
-    assert_has(&notification(), "READY=1");
+    // A load and the last save may both take longer than systemd would wait.
+    let is_extended_until = |state| {
+        assert_has(&notification(), "EXTEND_TIMEOUT_USEC=");
+        until(state, || notification().contains(state).then_some(()));
+    };
+    is_extended_until("READY=1");
     assert_eq!(server.ask("set a 1"), "OK");
     server.stop();
-    assert_has(&notification(), "STOPPING=1");
+    is_extended_until("STOPPING=1");
 }
 
 #[test]
