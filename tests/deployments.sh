@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the Compose file, the Helm chart and the image for users of Redis: see
-# tests/deployments/check.py, which gets the arguments. The checks of that image need root.
+# Checks the Compose file, the Helm chart and the images: see tests/deployments/check.py, which gets
+# the arguments. The checks of the images need root.
 # Installs missing tools in target/tools: libraries by pip, and programs by micromamba.
 # Only promtool comes from a package of Debian, which is unpacked there and not installed.
 set -euo pipefail

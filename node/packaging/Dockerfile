@@ -12,12 +12,14 @@ WORKDIR /src
 COPY . .
 # On Alpine, Rust links programs statically, so the image needs no libraries.
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    mkdir -p /out/data && node/packaging/dist/build.sh /out/driftless
+    mkdir -p /out/root && mkdir -m 777 /out/root/data && \
+    node/packaging/dist/build.sh /out/driftless
 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/driftless /usr/local/bin/driftless
-# A new volume gets the owner of this directory.
-COPY --from=build --chown=65532:65532 /out/data /data
+# A new volume gets the owner and the mode of /data, so any `--user` may write there. COPY keeps the
+# mode only of a folder within its source.
+COPY --from=build --chown=65532:65532 /out/root/ /
 
 # Each container has an address of its own, so all nodes use the same ports. A node needs
 # DRIFTLESS_PASSWORD or DRIFTLESS_ALLOW_OPEN=true. Nodes of a larger cluster also need NODE_NUM,
@@ -35,6 +37,8 @@ ENV DATA_DIR=/data \
 EXPOSE 6379 7379 7001 8001 50051 16379/tcp 16379/udp
 VOLUME /data
 USER 65532:65532
+# For the files of commands such as `cli --save`.
+WORKDIR /tmp
 
 # The check takes its port, password and TLS files from the variables of the node. A node with a
 # large log starts slowly.

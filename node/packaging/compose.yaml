@@ -22,23 +22,24 @@ x-cluster: &cluster
   DRIFTLESS_CLUSTER_SECRET: ${DRIFTLESS_CLUSTER_SECRET:?set it to a long random text}
 
 # The ports for Redis clients and HTTP are those of `driftless cluster start`, on loopback only.
+# Commands such as `driftless restore` copy all keys to /tmp, so that is a volume and not in memory.
 services:
   node1:
     <<: *node
     build: {context: ../.., dockerfile: node/packaging/Dockerfile}
     environment: {<<: *cluster, NODE_NUM: 1, DRIFTLESS_ADVERTISE: node1}
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8001:8001"]
-    volumes: ["node1:/data"]
+    volumes: ["node1:/data", /tmp]
   node2:
     <<: *node
     environment: {<<: *cluster, NODE_NUM: 2, DRIFTLESS_ADVERTISE: node2}
     ports: ["127.0.0.1:6380:6379", "127.0.0.1:8002:8001"]
-    volumes: ["node2:/data"]
+    volumes: ["node2:/data", /tmp]
   node3:
     <<: *node
     environment: {<<: *cluster, NODE_NUM: 3, DRIFTLESS_ADVERTISE: node3}
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:8003:8001"]
-    volumes: ["node3:/data"]
+    volumes: ["node3:/data", /tmp]
 
 volumes:
   node1:

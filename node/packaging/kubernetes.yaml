@@ -194,6 +194,10 @@ spec:
               memory: 1Gi
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        # Commands such as `driftless restore` copy all keys here.
+        - {name: tmp, emptyDir: {}}
   volumeClaimTemplates:
     - metadata:
         name: data

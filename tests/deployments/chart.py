@@ -47,7 +47,10 @@ class PodSpec:
         volumes = dict(claims)
         for volume in self.spec.get("volumes", []):
             secret, claim = volume.get("secret"), volume.get("persistentVolumeClaim")
-            volumes[volume["name"]] = secret["secretName"] if secret else claim["claimName"]
+            if "emptyDir" in volume:
+                volumes[volume["name"]] = f"{volume['name']}-{host_name}"
+            else:
+                volumes[volume["name"]] = secret["secretName"] if secret else claim["claimName"]
         mounts = self.node["volumeMounts"]
         folders = {mount["mountPath"]: self.store / volumes[mount["name"]] for mount in mounts}
         return Container(host_name, address, self._variables(fields), folders)

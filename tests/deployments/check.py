@@ -1,7 +1,7 @@
 """Checks the Compose file and the Helm chart with their own tools and the schema of Kubernetes.
 
 Then real nodes start with the variables that both render, and must pass their probes, replicate a
-write, show their metrics and write backups. No Docker engine runs. The checks in redis_image.py
+write, show their metrics and write backups. No Docker engine runs. The checks of the images
 need root. tests/deployments.sh installs the tools, and starts this program.
 """
 
@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import compose
+import main_image
 import redis_image
 import routine
 from chart import NAMESPACE, Release, render
@@ -271,6 +272,7 @@ CHECKS = [
     nodes_accept_the_settings_for_s3,
     chosen_zones_win_over_those_of_machines,
     zones_arrive_in_a_rollout_and_only_failures_alert,
+    *main_image.CHECKS,
     *redis_image.CHECKS,
 ]
 

@@ -4,9 +4,10 @@ import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
-from programs import PACKAGING, expect, expect_refusal, until
+from programs import PACKAGING, expect, expect_refusal
 from sandbox import OUTSIDE, Image, Running, Service
 
 REDIS = 999
@@ -51,7 +52,7 @@ def new_volume(store: Path, owner: int = 0) -> Path:
 def serving(image: Image, service: Service) -> Iterator[Running]:
     with image.running(service) as container:
         # Until its mounts are ready, a command would run the programs of this machine.
-        until("it is ready", lambda: expect("Ready to accept" in image.log.read_text(), "not yet"))
+        container.await_line("Ready to accept")
         yield container
 
 
@@ -103,14 +104,18 @@ def the_image_for_redis_is_as_open_as_its_command_says(program: Path, store: Pat
 def the_image_for_redis_keeps_another_user(program: Path, store: Path) -> None:
     image = build(program, store)
     for user, service in [
-        (STRANGER, Service(new_volume(store, STRANGER), user=STRANGER)),
-        (0, Service(new_volume(store), drops_capabilities=True)),
+        (STRANGER, Service(image.new_volume(), user=STRANGER)),
+        (0, Service(image.new_volume(), drops_capabilities=True)),
         (0, Service(new_volume(store), environment={"SKIP_DROP_PRIVS": "1"})),
     ]:
         with serving(image, service) as container:
             container.execute("redis-cli -e set a 1")
             expect(container.status("Uid") == str(user), f"{service} changes the user")
-        expect(owners(service.volume) == {user}, f"{service} changes the owner")
+        expect(owners(service.volume / "driftless") == {user}, f"{service} changes the owner")
+    of_redis = Service(new_volume(store, REDIS), drops_capabilities=True)
+    of_redis.volume.chmod(0o755)
+    for words in "this process has uid 0", f"dir of uid {REDIS}", "`user:`":
+        expect_refusal(lambda: image.output(of_redis), words)
     volume = new_volume(store)
     unmended = Service(volume, environment={"SKIP_FIX_PERMS": "1"})
     expect_refusal(lambda: image.output(unmended), "Permission denied")
@@ -120,8 +125,68 @@ def the_image_for_redis_keeps_another_user(program: Path, store: Path) -> None:
     expect(version.startswith("Redis server v="), version)
 
 
+def the_image_for_redis_gives_the_server_only_its_own_files(program: Path, store: Path) -> None:
+    image = build(program, store)
+    folder, conf = new_volume(store), store / "private.conf"
+    (folder / "notes.txt").touch()
+    conf.write_text("requirepass swordfish\n")
+    conf.chmod(0o600)
+    mounts = {"/var/lib/redis": folder, "/etc/redis/redis.conf": conf}
+    service = Service(
+        image.new_volume(), ["/etc/redis/redis.conf"], mounts=mounts, working_dir="/var/lib/redis"
+    )
+    with serving(image, service) as container:
+        container.execute("REDISCLI_AUTH=swordfish redis-cli -e save")
+    expect(owners(folder / "dump.rdb") == {REDIS}, "the dump is not in the working directory")
+    expect(owners(folder / "notes.txt") == {0}, "another file has a new owner")
+    # Docker makes a folder if the mounted file is missing.
+    service = Service(
+        image.new_volume(), ["/redis.conf"], mounts={"/redis.conf": new_volume(store)}
+    )
+    with serving(image, service) as container:
+        container.execute("redis-cli -e ping")
+
+
+def the_image_for_redis_takes_the_settings_of_redis_stack(program: Path, store: Path) -> None:
+    image = build(program, store)
+    volume, conf = image.new_volume(), store / "stack.conf"
+    dialect = Service(volume, environment={"REDISEARCH_ARGS": "TIMEOUT 0 DEFAULT_DIALECT 2"})
+    expect_refusal(lambda: image.output(dialect), "DEFAULT_DIALECT: Driftless does not support")
+    conf.write_text("daemonize yes\nrequirepass swordfish\n")
+    variables = {
+        "REDIS_ARGS": "--requirepass swordfish --save 60 1",
+        "REDISEARCH_ARGS": "MAXSEARCHRESULTS 10000 MAXAGGREGATERESULTS 10000",
+        "REDIS_DATA_DIR": "/other",
+    }
+    other = new_volume(store)
+    for service, folder in [
+        (Service(volume, environment=variables, mounts={"/other": other}), other),
+        (Service(volume, mounts={"/redis-stack.conf": conf}), volume),
+    ]:
+        with serving(image, service) as container:
+            expect_refusal(partial(container.execute, "redis-cli -e ping"), "NOAUTH")
+            container.execute("REDISCLI_AUTH=swordfish redis-cli -e save")
+        expect((folder / "dump.rdb").exists(), f"{service} has saved elsewhere")
+
+
+def the_image_for_redis_saves_at_a_stop_behind_a_shell(program: Path, store: Path) -> None:
+    image = build(program, store)
+    for command in [
+        ["sh", "-c", 'redis-server --maxmemory "$LIMIT"'],
+        ["/bin/sh", "-c", "echo hz 20 >own.conf &&\n  redis-server own.conf\n"],
+    ]:
+        service = Service(image.new_volume(), command, {"LIMIT": "64mb"})
+        with serving(image, service) as container:
+            container.execute("redis-cli -e set a 1")
+            expect(container.stop() == 0, f"with {command}, SIGTERM gives an error")
+        expect((service.volume / "dump.rdb").exists(), f"with {command}, nothing is saved")
+
+
 CHECKS = [
     the_image_for_redis_drops_root_and_keeps_the_keys,
     the_image_for_redis_is_as_open_as_its_command_says,
     the_image_for_redis_keeps_another_user,
+    the_image_for_redis_gives_the_server_only_its_own_files,
+    the_image_for_redis_takes_the_settings_of_redis_stack,
+    the_image_for_redis_saves_at_a_stop_behind_a_shell,
 ]

@@ -14,11 +14,15 @@ COPY --from=main /usr/local/bin/driftless /usr/local/bin/
 COPY --from=main /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY docker-entrypoint.sh redis-server /usr/local/bin/
 
-# Volumes that Redis or Valkey has written belong to 999. A new one gets the owner of /data.
+# Volumes that Redis or Valkey has written belong to 999. A new one gets the owner and the mode of
+# /data, which let any `user:` write there.
+#
+# With `sh -c`, dash would stay process 1 and pass no signal on. Bash becomes its last command.
 RUN groupadd --system --gid 999 redis && \
     useradd --system --uid 999 --gid redis --home-dir /data redis && \
     useradd --system --uid 999 --gid redis --home-dir /data --non-unique valkey && \
-    install --directory --owner redis --group redis /data && \
+    install --directory --owner redis --group redis --mode 777 /data && \
+    ln -sf bash /bin/sh && \
     chmod 755 /usr/local/bin/docker-entrypoint.sh /usr/local/bin/redis-server && \
     ln -s redis-server /usr/local/bin/valkey-server && \
     ln -s driftless /usr/local/bin/redis-cli && \

@@ -29,7 +29,7 @@ const BACKUP_TIPS: &str =
 /// Parses the command line, or ends the process with an error.
 pub(super) fn parse<T: Parser>() -> T {
     let mut command = prepare(T::command());
-    let words = with_host_name(with_subcommand(title::arguments()));
+    let words = with_host_name(with_subcommand(with_serve(&command, title::arguments())));
     let matches = command.try_get_matches_from_mut(&words);
     let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
     parsed.unwrap_or_else(|error| match not_utf8(&command) {
@@ -162,6 +162,17 @@ fn with_host_variable(argument: Arg) -> Arg {
         Some("advertise-name") if let Some(name) = variable() => argument.env(&*name.leak()),
         _ => argument,
     }
+}
+
+/// Puts `serve` before its flags, so that the command of a container needs only those.
+fn with_serve(command: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
+    let serve = command.find_subcommand("serve").expect("the program runs nodes");
+    let flag = words.get(1).and_then(|word| word.to_str()?.strip_prefix("--")?.split('=').next());
+    let is_of_serve = |name| serve.get_arguments().any(|it| it.get_long() == Some(name));
+    if flag.is_some_and(|name| is_of_serve(name) || is_directive(name)) {
+        words.insert(1, "serve".into());
+    }
+    words
 }
 
 /// Turns `serve --advertise NAME` into `serve --advertise-name NAME`.

@@ -51,6 +51,7 @@ mod replay;
 mod resp;
 mod restore;
 mod ring;
+mod secret_files;
 mod secure;
 mod server;
 mod servers;
@@ -233,6 +234,10 @@ pub(crate) fn main() -> ExitCode {
         [_, name, words @ ..] if name == "redis-server" => return redis_server::run(words),
         [_, name, words @ ..] if name == "redis-cli" => return redis_cli::run(words),
         _ => (),
+    }
+    if let Err(error) = secret_files::take() {
+        eprintln!("driftless: {error}");
+        return ExitCode::FAILURE;
     }
     let App { command } = arguments::parse();
     // A node puts its warnings into its log.

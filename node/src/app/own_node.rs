@@ -1,6 +1,7 @@
 //! The node of this machine, by the variables of this process or by those of its service.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::{env, io};
@@ -12,6 +13,7 @@ use super::arguments::{prefixed, variable_in_use};
 use super::candidates::LOOK;
 use super::login::Login;
 use super::naming::Named;
+use super::secret_files;
 use super::secure::Secure;
 use super::server::Server;
 use super::uri::Address;
@@ -84,7 +86,7 @@ impl Given {
             return Ok(None);
         }
         let file = path.display();
-        let variables = match unicode::read_file(path) {
+        let mut variables = match unicode::read_file(path) {
             Ok(text) => parse_variables(&text),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -92,6 +94,8 @@ impl Given {
             }
             Err(error) => return Err(format!("{file}: {error}")),
         };
+        let secrets = secret_files::read(|name| variables.get(name).map(OsString::from));
+        variables.extend(secrets.map_err(|problem| format!("{file}: {problem}"))?);
         let value = |name: &str| variables.get(&prefixed(name)).or(variables.get(name)).cloned();
         let mut flags =
             Flags::from_variables(value).map_err(|problem| format!("{file}: {problem}"))?;

@@ -3,4 +3,5 @@
 
 mod newcomers;
 mod refusals;
+mod secret_files;
 mod variables;

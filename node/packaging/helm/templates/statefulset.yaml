@@ -127,14 +127,16 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
             {{- if .Values.tls.secretName }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
             {{- if .Values.backups.claimName }}
             - {name: backups, mountPath: /backups}
             {{- end }}
-      {{- if or .Values.tls.secretName .Values.backups.claimName }}
       volumes:
+        # Commands such as `driftless restore` copy all keys here.
+        - {name: tmp, emptyDir: {}}
         {{- with .Values.tls.secretName }}
         # Renewed certificates reach the node without a restart. The mode is 0440.
         - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 288}}
@@ -142,7 +144,6 @@ spec:
         {{- with .Values.backups.claimName }}
         - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
         {{- end }}
-      {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
