@@ -84,6 +84,7 @@ impl<'a> Packed<'a> {
     }
 
     /// The next entry as a string.
+    #[inline(always)]
     pub(super) fn word(&mut self) -> Result<Word<'a>, Malformed> {
         Ok(match self.entry()? {
             Entry::Bytes(bytes) => Word::of_bytes(bytes),
@@ -109,7 +110,18 @@ impl<'a> Packed<'a> {
         (0..count).try_for_each(|_| self.entry().map(drop))
     }
 
+    /// Most entries of a file are short strings in listpacks, so these take no call.
+    #[inline(always)]
     fn entry(&mut self) -> Result<Entry<'a>, Malformed> {
+        match self.encoding {
+            Encoding::Listpack => {
+                Entry::short_string(&mut self.reader).map_or_else(|| self.any_entry(), Ok)
+            }
+            _ => self.any_entry(),
+        }
+    }
+
+    fn any_entry(&mut self) -> Result<Entry<'a>, Malformed> {
         let reader = &mut self.reader;
         match &mut self.encoding {
             Encoding::Listpack => Entry::of_listpack(reader),
@@ -140,6 +152,19 @@ enum Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
+    /// Takes the next entry of a listpack, if it is an intact string of up to 63 bytes.
+    #[inline(always)]
+    fn short_string(reader: &mut Reader<'a>) -> Option<Self> {
+        let [first @ 0x80..0xC0, rest @ ..] = reader.rest() else { return None };
+        let len = first & 0x3F;
+        let (string, [size, rest @ ..]) = rest.split_at_checked(len.into())? else { return None };
+        if *size != len + 1 {
+            return None;
+        }
+        *reader = Reader::new(rest);
+        Some(Self::Bytes(string))
+    }
+
     fn of_listpack(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
         let before = reader.len();
         let entry = match reader.u8()? {

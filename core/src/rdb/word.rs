@@ -34,6 +34,7 @@ impl fmt::Write for Digits {
 }
 
 impl<'a> Word<'a> {
+    #[inline]
     pub(super) fn of_bytes(bytes: &'a [u8]) -> Self {
         Self(Stored::Bytes(bytes))
     }
@@ -62,6 +63,7 @@ impl<'a> Word<'a> {
 impl Deref for Word<'_> {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         match &self.0 {
             Stored::Bytes(bytes) => bytes,

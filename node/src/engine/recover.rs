@@ -68,6 +68,7 @@ pub(crate) fn recover(
     let id = config.engine;
     let engines = usize::from(config.engines.max(1));
     let mut recovery = Recovery::new(config, (first, me), seed, &listing);
+    let is_own_snapshot = installed.is_some();
     if let Some((partition, store)) = installed {
         recovery.take_over(partition, store);
     }
@@ -96,7 +97,8 @@ pub(crate) fn recover(
         // A large write is a long segment, or has parts in many.
         let segment = length.filter(|_| matches!(file, FileId::Segment(_))).unwrap_or(0);
         large_replay.review(recovery.waiting_bytes().saturating_add(segment as usize) > usual);
-        feed(file, length.is_some(), disk, &mut recovery, recorder, &mut note_progress)?;
+        let is_cached = is_own_snapshot && matches!(file, FileId::Snapshot { .. });
+        feed((file, length, is_cached), disk, &mut recovery, recorder, &mut note_progress)?;
     }
     if let Some(own) = recovery.needed_for_keys() {
         let others = room.others();
@@ -126,10 +128,10 @@ fn list(disk: &mut dyn Disk) -> Result<Vec<(FileId, u64)>, String> {
     disk.list().map_err(|error| format!("cannot list its files: {}", with_advice(&error)))
 }
 
-/// Reads a file into the recovery: a segment at once, and a snapshot in pieces.
+/// Reads a file into the recovery: a segment at once, and a snapshot in pieces. `length`: if it is
+/// listed. `is_cached`: whether this process has synced it, so that the cache has the same bytes.
 fn feed(
-    file: FileId,
-    is_listed: bool,
+    (file, length, is_cached): (FileId, Option<u64>, bool),
     disk: &mut dyn Disk,
     recovery: &mut Recovery,
     recorder: &mut Recorder,
@@ -138,8 +140,15 @@ fn feed(
     let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
     let mut from = 0;
     loop {
-        let is_missing = |error: &io::Error| !is_listed && error.kind() == io::ErrorKind::NotFound;
-        let (piece, is_last) = match disk.read_piece(file, from, most) {
+        let is_missing =
+            |error: &io::Error| length.is_none() && error.kind() == io::ErrorKind::NotFound;
+        let read = if is_cached {
+            let is_last = Some(from + most as u64) >= length;
+            disk.read_at(file, from, most).map(|bytes| (FileContent::from(bytes), is_last))
+        } else {
+            disk.read_piece(file, from, most)
+        };
+        let (piece, is_last) = match read {
             Ok(read) => read,
             Err(error) if is_damage(&error) || is_missing(&error) => {
                 tracing::warn!(file = file_name(file), %error, "cannot read a file");
