@@ -9,7 +9,7 @@ use crate::nemesis::steps::FaultStep;
 
 impl Draw<'_> {
     /// In a quarter of the seeds, each node loses its address up to three times. Other faults bring
-    /// the restarts at which that shows. In half of these seeds, running nodes get new addresses too.
+    /// the restarts at which that shows. In half of these seeds, running nodes move too.
     pub(crate) fn schedule_new_addresses(&mut self) {
         let options = self.target.options();
         let chance = &mut Chance::new(Seed::from_number(options.seed), stream::ADDRESSES);

@@ -21,11 +21,12 @@ const BUNDLED: [(&str, Kind); 9] = [
 ];
 
 /// The arguments of search that are not spelt like a directive, and one with the same effect.
-const OLDER_NAMES: [(&str, &str); 10] = [
+const OLDER_NAMES: [(&str, &str); 11] = [
     ("concurrentwritemode", "search-workers"),
     ("forkgccleannumericemptynodes", "search-no-gc"),
     ("gcpolicy", "search-no-gc"),
     ("indexthreads", "search-workers"),
+    ("maxaggregateresults", "search-max-aggregate-results"),
     ("maxexpansions", "search-max-prefix-expansions"),
     ("mtmode", "search-workers"),
     ("privilegedthreadsnum", "search-workers"),

@@ -204,8 +204,10 @@ fn a_save_leaves_the_dump_of_a_volume_that_was_mounted_late() {
     let dir = Dir::new();
     let server = dir.start("");
     assert_eq!(server.ask("set a other"), "OK");
+    let connection = server.connect();
     dir.shell(&format!("mv driftless beneath; cp -r {}/. .", volume.path("")));
-    assert_eq!(server.ask("save"), "ERR");
+    // The node may also notice the other files first, and stop.
+    assert_ne!(super::ask(connection, "save"), "OK");
     assert_eq!(dir.read("dump.rdb"), volume.read("dump.rdb"));
 }
 
