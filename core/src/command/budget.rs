@@ -93,6 +93,11 @@ impl Budget {
         }
     }
 
+    /// Forgets the claims, but not the room that they have taken.
+    pub(super) fn renew(&self) {
+        self.claimed.set(0);
+    }
+
     /// Takes over the claims of a clone.
     pub(super) fn follow(&self, clone: &Self) {
         self.claimed.set(clone.claimed.get());

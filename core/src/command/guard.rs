@@ -21,7 +21,7 @@ use crate::resp::Args;
 use crate::store::{Store, Version};
 
 /// The guard of some commands of one connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Guard {
     group: [u8; 6],
     generation: u64,
@@ -31,6 +31,8 @@ pub(crate) struct Guard {
     pub(super) is_single: bool,
     /// Whether its scripts have reached a locked key, and now wait for the end of all locks.
     awaits_locks: bool,
+    /// Whether its transaction stands for separate commands, each with a budget of its own.
+    pub(super) is_pipeline: bool,
 }
 
 impl Guard {
@@ -38,7 +40,12 @@ impl Guard {
 
     /// The guard of a command that no other one follows.
     pub(crate) fn new(awaits_locks: bool) -> Self {
-        Self { group: [0; 6], generation: 0, follows: false, is_single: false, awaits_locks }
+        Self { awaits_locks, ..Self::default() }
+    }
+
+    /// The guard of commands of a pipeline that travel as one EXEC.
+    pub(crate) fn of_pipeline(awaits_locks: bool) -> Self {
+        Self { is_pipeline: true, ..Self::new(awaits_locks) }
     }
 
     /// Whether its scripts begin while keys are locked that they have not declared.
@@ -58,17 +65,18 @@ impl Guard {
     pub(super) fn put(self, bytes: &mut Vec<u8>) {
         bytes.extend(self.group);
         put_u64(bytes, self.generation);
-        let flags = [self.awaits_locks, self.is_single, self.follows];
+        let flags = [self.is_pipeline, self.awaits_locks, self.is_single, self.follows];
         bytes.push(flags.into_iter().fold(0, |all, it| all << 1 | u8::from(it)));
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (group, rest) = bytes.split_first_chunk()?;
         let (generation, &[flags]) = rest.split_first_chunk()? else { return None };
-        let [follows, is_single, awaits_locks] = [1, 2, 4].map(|bit| flags & bit != 0);
+        let [follows, is_single, awaits_locks, is_pipeline] =
+            [1, 2, 4, 8].map(|bit| flags & bit != 0);
         let group = *group;
         let generation = u64::from_le_bytes(*generation);
-        Some(Self { group, generation, follows, is_single, awaits_locks })
+        Some(Self { group, generation, follows, is_single, awaits_locks, is_pipeline })
     }
 
     /// Its operation is handed back.

@@ -64,11 +64,6 @@ impl Order {
         self.words.len()
     }
 
-    /// The number of commands that a resharding does not have to wait for.
-    pub(crate) fn resting(&self) -> usize {
-        self.unsent.len() - self.sent
-    }
-
     pub(super) fn memory(&self) -> usize {
         self.words.len() + self.unsent.len() * size_of::<Unsent>()
     }
@@ -101,6 +96,11 @@ impl Client {
     /// Its last write is answered before its commit, so later commands do not wait for that.
     pub(crate) fn forget_open_writes(&mut self) {
         self.writes_until = 0;
+    }
+
+    /// The number of its commands that a resharding does not have to wait for.
+    pub(crate) fn resting(&self) -> usize {
+        if self.has_turn() { self.unanswered() } else { 0 }
     }
 
     /// Whether its first unsent command has all earlier replies out.

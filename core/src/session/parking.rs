@@ -138,7 +138,7 @@ impl Sessions {
             slot.state = State::Caught;
         }
         let client = self.client_mut(ticket.client).expect("it has a slot");
-        let before = client.parking.command.replace((ticket, reason));
+        let before = client.parking.command.replace((Ticket { part: 0, ..ticket }, reason));
         assert_eq!(before, None, "{reason:?} has begun behind a parked command");
         client.connection.blocked = reason.blocks();
         client.parking.is_behind = reason.follows_replies();

@@ -195,6 +195,9 @@ impl ScriptWrite {
         let mut answers = core::mem::take(&mut self.answers);
         let most = answers_most(reply.most());
         for command in &transaction.commands[self.place..] {
+            if !self.is_unfinished() && turn.guard.is_some_and(|guard| guard.is_pipeline) {
+                self.budget.as_ref().expect("the operation has begun").renew();
+            }
             let is_full = answers.len() > most;
             // Without scripts, the answers share one bound, as in any other transaction.
             let own = &mut if has_script {

@@ -245,8 +245,17 @@ impl Channels {
     }
 
     /// Takes a command on channels. It runs at the end of the turn, or once that is possible.
-    pub(in crate::replica) fn accept(&mut self, command: WaitingRead) {
+    pub(in crate::replica) fn accept(&mut self, mut command: WaitingRead) {
+        // It must not pass a command that waits for a commit.
+        let last = self.waiting.last().map_or(Index(0), |last| last.follows);
+        command.follows = command.follows.max(last);
         self.waiting.push(command);
+    }
+
+    /// The batch moves from the index `before` to `after`.
+    pub(in crate::replica) fn move_commands(&mut self, before: Index, after: Index) {
+        let indexes = self.waiting.iter_mut().map(|command| &mut command.follows);
+        indexes.filter(|index| **index == before).for_each(|index| *index = after);
     }
 
     /// Runs the commands that are ready. If this replica no longer leads, returns all of them for

@@ -664,10 +664,10 @@ impl Replica {
         let is_ahead = matches!(read.state, State::Waits) && read.position >= reached;
         match read.origin {
             _ if is_ahead || reached.index < read.next_entry => false,
+            _ if read.spec.has(flag::PUBSUB) => false,
             Origin::Client(ticket) => context.sessions.writes_after(ticket),
             Origin::Engine(engine, ticket) => {
-                let has_later = context.sessions.handed_writes.has_later(engine, ticket);
-                has_later && !read.spec.has(flag::PUBSUB)
+                context.sessions.handed_writes.has_later(engine, ticket)
             }
             Origin::None | Origin::Peer { .. } => false,
         }

@@ -477,6 +477,7 @@ impl Replica {
         }
         self.touched.move_writes(first, index);
         self.reads.move_reads(first, index);
+        self.channels.move_commands(first, index);
         self.blocked.move_writes(first, index);
         self.backlog.move_writes(first, index);
     }

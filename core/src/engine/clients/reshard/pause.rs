@@ -162,7 +162,7 @@ impl Clients {
         let resting = self.parked.blocked_commands()
             + self.parked.ranges.resting()
             + self.parked.searches.resting()
-            + context.sessions.iter().map(|(_, client)| client.order.resting()).sum::<usize>();
+            + context.sessions.iter().map(|(_, client)| client.resting()).sum::<usize>();
         pause.reported = open <= resting && !self.parked.blocked.is_taking();
         pause.reported
     }

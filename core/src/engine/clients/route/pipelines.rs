@@ -20,6 +20,7 @@ use crate::ids::{ClientId, PartitionId};
 use crate::message::{Agreed, Manner};
 use crate::replica::forwarding::NO_LEADER;
 use crate::resp::{Args, ArgsBuffer, Value, decode};
+use crate::ring::Level;
 use crate::session::{LOST, Lane, Order, Parked, Unsent};
 
 /// Beyond this many stretches, or this many commits for them, a run is quicker.
@@ -90,15 +91,15 @@ fn first_stretch(needs: &[Need]) -> (Unit, usize) {
     let home = needs[0].home();
     let reads = count(&|need| matches!(need, Need::Read(_)));
     let at_home = count(&|need| home.is_some() && need.home() == home);
+    let before_script = needs[..at_home].iter().take_while(|it| !it.is_script()).count();
+    // The answers of the reads in an EXEC share one bound.
+    let in_exec = needs[..at_home].iter().take_while(|it| it.writes()).count();
     match home {
-        _ if reads.max(at_home) <= 1 => {
-            (Unit::Ordinary, count(&|need| need == Need::Publish).max(1))
+        Some(home) if in_exec > before_script.max(1) => {
+            (Unit::Exec(home), in_exec.min(MOST_IN_EXEC))
         }
-        Some(home) if needs[..at_home].iter().any(|it| it.is_script()) && at_home >= reads => {
-            (Unit::Exec(home), at_home.min(MOST_IN_EXEC))
-        }
-        _ if reads > at_home => (Unit::Reads, reads),
-        _ => (Unit::Ordinary, at_home),
+        _ if reads > before_script.max(1) => (Unit::Reads, reads),
+        _ => (Unit::Ordinary, count(&|need| need == Need::Publish).max(before_script).max(1)),
     }
 }
 
@@ -184,14 +185,20 @@ impl Clients {
             need => need,
         };
         let needs: Vec<Need> = commands.map(need_of).collect();
-        let is_late = context.now.mono.since(order.since) >= context.config.timing.patience;
         let has_leader = |id| self.router.leader(id).is_some();
-        let (unit, len) = first_unit(&needs, has_leader(PartitionId::RING));
+        let (unit, len) = match first_unit(&needs, has_leader(PartitionId::RING)) {
+            (Unit::Exec(_), _) if context.ring.level() < Level::RELEASE_0_8 => (Unit::Ordinary, 1),
+            first => first,
+        };
         order.lane = needs[0].lane().filter(|_| unit == Unit::Ordinary);
         if !core::mem::replace(&mut order.has_begun, true) {
             order.gathers = order.lane.is_none() && len > 1 || len < order.unsent.len();
         }
-        if is_late && needs[0].home().is_some_and(|home| !has_leader(home)) {
+        let is_late = |home| {
+            let vacant = self.router.vacant_since.get(&home).copied().unwrap_or(order.since);
+            context.now.mono.since(vacant.max(order.since)) >= context.config.timing.patience
+        };
+        if needs[0].home().is_some_and(|home| !has_leader(home) && is_late(home)) {
             // Otherwise each command for that partition would wait for its own patience.
             let Unsent { ticket, proto, .. } = order.unsent.pop_front().expect("it has a need");
             return context.reply(ticket, proto, |reply| reply.error(NO_LEADER));
@@ -264,7 +271,7 @@ impl Clients {
             let first = (first.ticket, first.proto);
             return self.parked.submitter.submit_pipeline(first, commands, has_write, context);
         };
-        let guard = Some(Guard::new(order.awaits_locks));
+        let guard = Some(Guard::of_pipeline(order.awaits_locks));
         self.add_envelopes(&mut commands, id, (Some(home), guard), context);
         let words = commands.finish_as(EXEC.spec(), guard);
         let args = buffer.decode(&words).expect("it was encoded here");
@@ -346,7 +353,8 @@ mod tests {
     fn a_few_stretches_leave_one_by_one() {
         assert_eq!(unit_of("w1 r1 w1 w2"), (Unit::Ordinary, 3));
         assert_eq!(unit_of("r1 r2 r w2"), (Unit::Reads, 3));
-        assert_eq!(unit_of("w1 s1 r1 w2"), (Unit::Exec(PartitionId(1)), 3));
+        assert_eq!(unit_of("w1 s1 r1 w2"), (Unit::Exec(PartitionId(1)), 2));
+        assert_eq!(unit_of("w1 r1 s1"), (Unit::Ordinary, 2));
         assert_eq!(unit_of("s1 w2"), (Unit::Ordinary, 1));
         assert_eq!(unit_of("w r1"), (Unit::Ordinary, 1));
     }
