@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 #[test]
 fn an_ordered_pipeline_gets_all_its_replies() {
-    let flags = ["--partitions", "4", "--engines", "2", "--ordered-pipelines"];
+    let flags = ["--partitions", "4", "--engines", "2"];
     let cluster = Cluster::start_steady(1, &flags);
     let mut pipeline = redis::pipe();
     for number in 0..50 {

@@ -266,10 +266,12 @@ impl ReplyMatchesCommit {
 
     /// Checks that each write has taken effect at most once, and a refused one never.
     pub(crate) fn at_end(&self, history: &History, found: &mut Violations) {
-        // A scenario may end before the participants have got their pieces.
-        let has_locks = self.locked.values().any(|locks| !locks.is_empty());
         for operation in history.operations() {
-            if !has_locks && write_token(operation).is_some_and(|token| self.is_decided(token)) {
+            // A scenario may end before the participant has got its piece.
+            let key = || history.name(operation.key);
+            let is_locked =
+                self.locked.values().flatten().any(|locks| locks.covers(key().as_bytes()));
+            if !is_locked && write_token(operation).is_some_and(|token| self.is_decided(token)) {
                 self.require_commit(operation, history, &operation.reply, found);
             }
             let effects = write_token(operation).and_then(|token| self.effects.get(&token));

@@ -8,6 +8,7 @@ mod everywhere;
 mod hang_ups;
 pub(crate) mod limit;
 mod observers;
+mod order;
 mod process;
 mod topology;
 mod transcripts;

@@ -46,7 +46,6 @@ fn found(name: &str, flags: &str) -> (Operator, Vec<Running>) {
 #[test]
 fn applications_can_neither_flush_nor_configure() {
     let (operator, _nodes) = found("application", "--partitions 4");
-    assert_has(&operator.ask("ring status"), "atomic-multi-key");
     for (words, reply) in [
         ("mset a 1 b 2", "OK"),
         ("info server", "redis_version"),

@@ -145,7 +145,7 @@ fn start(arguments: &SameAsRedis) -> Result<Cluster, Failure> {
     let flags = ["--fsync", "never", "--partitions", &arguments.partitions.to_string()];
     let cluster = Cluster::start_program(program, arguments.nodes, &flags);
     if arguments.partitions > 1 {
-        partitions::prepare(&cluster)?;
+        partitions::prepare(&cluster);
     }
     Ok(cluster)
 }

@@ -2,10 +2,8 @@
 //! difference.
 
 use driftless_tests::cluster::Cluster;
-use driftless_tests::info::connect;
 use driftless_tests::ring::settled;
 
-use crate::Failure;
 use crate::same_as_redis::commands::Command;
 
 const LEFT_OUT: [&str; 3] = [
@@ -14,15 +12,12 @@ const LEFT_OUT: [&str; 3] = [
     "waiting connections: a transaction may overtake them",
 ];
 
-/// Makes MSET, MGET and DEL atomic, and prints what is left out.
-pub(super) fn prepare(cluster: &Cluster) -> Result<(), Failure> {
+/// Waits for all partitions, and prints what is left out.
+pub(super) fn prepare(cluster: &Cluster) {
     settled(cluster, 0);
-    let words = ["SET", "atomic-multi-key", "yes"];
-    settled(cluster, redis::cmd("RING").arg(&words).query(&mut connect(&cluster.url(0))?)?);
     for what in LEFT_OUT {
         println!("left out on several partitions: {what}");
     }
-    Ok(())
 }
 
 /// Removes the commands that are left out.
