@@ -130,6 +130,13 @@ impl Client {
         !self.is_within_answer() && self.messages.behind <= self.first
     }
 
+    /// Whether a script or a transaction of its own has no answer yet.
+    pub(crate) fn may_have_open_script(&self) -> bool {
+        let mut open = self.slots.iter().filter(|slot| slot.is_open()).filter_map(|it| it.command);
+        self.has_open_write()
+            && open.any(|id| id.spec().runs_script() || id.spec().scope == Scope::Exec)
+    }
+
     /// Whether its next answer is to PUBLISH. As in Redis, that comes before the message itself.
     fn is_publishing(&self) -> bool {
         self.slots

@@ -81,7 +81,23 @@ impl Way {
 /// A command waits unless it can leave, or join the gathered ones.
 #[inline(always)]
 pub(super) fn check(command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
-    wait_if(command.way.is_some_and(|way| has_to_wait(command, way, context)))
+    wait_if(match command.way {
+        Some(way) => has_to_wait(command, way, context),
+        None => !command.spec.is_plain && may_pass_script(command, context),
+    })
+}
+
+/// With one partition: whether a message could pass those of an earlier script, which leave only
+/// once that script has run.
+#[inline(never)]
+fn may_pass_script(command: &Offered<'_>, context: &Context<'_>) -> bool {
+    let client = context.sessions.client(command.client).expect("it has just asked");
+    let publishes = match command.spec.scope {
+        Scope::Publish => !command.queues,
+        Scope::Exec => client.connection.transaction.as_ref().is_some_and(|it| it.publishes),
+        _ => false,
+    };
+    publishes && client.may_have_open_script()
 }
 
 #[inline(never)]
