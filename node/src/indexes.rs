@@ -5,19 +5,29 @@
 
 mod change;
 mod info;
+pub(crate) mod valkey;
 
 use driftless_search::{Definition, Field};
 
 pub use change::Change;
 
 /// The arguments of a command.
-type Words = Vec<Vec<u8>>;
+pub(crate) type Words = Vec<Vec<u8>>;
 
 /// The characters of a name that a message shows.
 const SHOWN_CHARACTERS: usize = 100;
 
-/// The start of each warning about indexes that a file has, but does not name.
-pub const UNNAMED: &str = "leaves out search indexes with unreadable names";
+/// Stands for the names of indexes that a file or a server does not reveal.
+pub const UNNAMED: &str = "*";
+
+/// Why the record of an index gives no definition. A running server may still describe it.
+pub const UNDECODED: &str = "its record in the RDB file has an unknown form";
+/// Why an index cannot be copied, although FT.CREATE would take its definition.
+pub const HAS_SYNONYMS: &str = "it has synonyms, which are not supported";
+/// The same.
+pub const HAS_ALIAS: &str = "it has an alias, and aliases are not supported";
+/// The same.
+pub const ELSEWHERE: &str = "it is not in database 0, and only keyspace 0 has indexes";
 
 /// One search index.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +57,16 @@ impl Index {
         Self { name: name.to_vec(), definition: Err(why.to_owned()) }
     }
 
+    /// Stands for the indexes whose names are unknown, for this reason.
+    pub fn unnamed(why: &str) -> Self {
+        Self::left_out(UNNAMED.as_bytes(), why)
+    }
+
+    /// Whether it stands for those.
+    pub fn is_unnamed(&self) -> bool {
+        self.name == UNNAMED.as_bytes() && self.definition.is_err()
+    }
+
     /// Its FT.CREATE, unless it is left out.
     pub fn command(&self) -> Option<Vec<&[u8]>> {
         let rest = self.definition.as_ref().ok()?.iter().map(Vec::as_slice);
@@ -64,6 +84,9 @@ impl Index {
 
     /// What messages call it.
     pub fn title(&self) -> String {
+        if self.is_unnamed() {
+            return "search indexes of unknown names".to_owned();
+        }
         format!("the index \"{}\"", shown(&self.name))
     }
 
@@ -169,6 +192,17 @@ impl<'d> FieldMeaning<'d> {
 fn parse(words: &[Vec<u8>]) -> Result<Definition, String> {
     let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
     Definition::parse(&words).map_err(|error| error.to_string().replace(char::is_control, "?"))
+}
+
+/// Appends an option, the number of its items, and those.
+pub(crate) fn put_list(option: impl AsRef<[u8]>, items: Words, words: &mut Words) {
+    words.extend([option.as_ref().to_vec(), items.len().to_string().into_bytes()]);
+    words.extend(items);
+}
+
+/// Appends the words of a line.
+pub(crate) fn put_line(line: &str, words: &mut Words) {
+    words.extend(line.split(' ').map(Vec::from));
 }
 
 fn owned<W: AsRef<[u8]>>(words: &[W]) -> Words {

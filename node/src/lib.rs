@@ -8,6 +8,8 @@ pub mod calendar;
 mod capacity;
 pub mod clock;
 pub mod disk;
+#[doc(hidden)]
+pub mod documents;
 mod doors;
 pub mod engine;
 pub mod error;

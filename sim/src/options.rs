@@ -344,6 +344,11 @@ pub struct Phases {
 }
 
 impl Options {
+    /// Whether the ring may stay at the level of release 0.7 for a while.
+    pub(crate) fn may_have_level_16(&self) -> bool {
+        self.older_node || self.first_level.is_some()
+    }
+
     /// A cluster without faults, except those of a scenario.
     pub fn quiet(seed: u64, nodes: usize) -> Self {
         Self {

@@ -40,7 +40,7 @@ pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
 pub use files::files;
 pub use format1::format1;
-pub use json::{json, json_paths};
+pub use json::{cbor, json, json_paths};
 pub use lua::{cjson, cmsgpack, lua, structs};
 pub use recording::recording;
 pub use restore::restore;
@@ -52,7 +52,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 30] = [
+pub const DECODERS: [Decoder; 31] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -77,6 +77,7 @@ pub const DECODERS: [Decoder; 30] = [
     ("cmsgpack", cmsgpack, lua::cmsgpack_samples),
     ("structs", structs, lua::structs_samples),
     ("json", json, json::text_samples),
+    ("cbor", cbor, json::cbor_samples),
     ("json_paths", json_paths, json::path_samples),
     ("search", search, search::samples),
     ("answers", answers, texts::answers_samples),

@@ -4,6 +4,7 @@
 
 extern crate alloc;
 
+mod cbor;
 mod compact;
 mod compare;
 mod edit;
@@ -19,13 +20,14 @@ mod string;
 mod value;
 mod varint;
 
+pub use cbor::from_cbor;
 pub use compact::{Document, Invalid, compact};
 pub use edit::Edit;
 pub use layout::Layout;
 pub use limit::{Limit, PATH_BYTES_MAX, Steps};
 pub use matches::Matches;
 pub use number::Number;
-pub use path::{Path, Place};
+pub use path::{Path, Place, PlainStep, Rules};
 pub use select::position;
 pub use sorted::sorted;
 pub use string::quote;

@@ -59,7 +59,7 @@ impl Number {
         }
     }
 
-    fn finite(float: f64) -> Option<Number> {
+    pub(crate) fn finite(float: f64) -> Option<Number> {
         float.is_finite().then_some(Number::Float(float))
     }
 

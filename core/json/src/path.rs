@@ -1,5 +1,6 @@
 //! The grammar of paths. [`crate::select`] gives them their meaning.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
@@ -13,12 +14,22 @@ const NESTING_MAX: usize = 32;
 const FILTER_NESTING: usize = 8;
 
 /// The bytes that end a name behind a dot, beside spaces and control characters.
-const PUNCTUATION: &[u8] = b".[]()<>=!&|,'\"*+\\";
+const PUNCTUATION: &[u8] = b".[]()<>=!&|,'\"*\\";
+
+/// The rules by which a path is read and followed. Logs replay by those of their release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rules {
+    /// Those of release 0.7: `+` ends a name, and an index before the start matches nothing.
+    Earlier,
+    /// As in Redis: a name may have a `+`, and such an index matches the first element.
+    Current,
+}
 
 /// A path that selects values of a document.
 #[derive(Clone, Debug)]
 pub struct Path {
     pub(crate) segments: Vec<Segment>,
+    pub(crate) rules: Rules,
     is_legacy: bool,
 }
 
@@ -95,20 +106,34 @@ pub enum Place<'a> {
     Several,
 }
 
+/// A step to one value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PlainStep<'a> {
+    /// To a member.
+    Name(&'a [u8]),
+    /// To an element.
+    Index(i64),
+}
+
 impl Path {
     /// Reads a path that begins with `$`, or one in the legacy form.
     pub fn parse(text: &[u8]) -> Result<Self, Invalid> {
+        Self::parse_by(Rules::Current, text)
+    }
+
+    /// The same by given rules.
+    pub fn parse_by(rules: Rules, text: &[u8]) -> Result<Self, Invalid> {
         if text.len() > PATH_BYTES_MAX {
             return Err(Invalid::path("it is longer than 64 KB", PATH_BYTES_MAX));
         }
         if let Err(error) = core::str::from_utf8(text) {
             return Err(Invalid::path("it is not UTF-8", error.valid_up_to()));
         }
-        let mut parser = Parser { rest: text, len: text.len(), nesting: 0 };
+        let mut parser = Parser { rest: text, len: text.len(), nesting: 0, rules };
         let is_legacy = !parser.take("$");
         let segments =
             parser.whole(is_legacy).map_err(|why| Invalid::path(why, parser.offset()))?;
-        Ok(Self { segments, is_legacy })
+        Ok(Self { segments, rules, is_legacy })
     }
 
     /// Whether it lacks the `$`. Commands then reply with one value instead of a list.
@@ -130,6 +155,32 @@ impl Path {
         })
     }
 
+    /// Its steps, if each is one name or one index. A name is its canonical text.
+    pub fn plain_steps(&self) -> Option<Vec<PlainStep<'_>>> {
+        self.segments.iter().map(Segment::plain).collect()
+    }
+
+    /// Whether a match may lie inside another one.
+    pub fn may_nest(&self) -> bool {
+        self.segments.iter().any(|segment| segment.descends)
+    }
+
+    /// Whether it may match a value twice.
+    pub fn may_repeat(&self) -> bool {
+        fn has_repeat<T: Ord>(items: &[T]) -> bool {
+            items.iter().collect::<BTreeSet<_>>().len() < items.len()
+        }
+        let repeats = |segment: &Segment| match &segment.selector {
+            Selector::Names(names) => has_repeat(names),
+            Selector::Indexes(all) => {
+                has_repeat(all) || all.len() > 1 && all.iter().any(|index| *index < 0)
+            }
+            Selector::Slice { .. } | Selector::All | Selector::Filter(_) => false,
+        };
+        let descents = self.segments.iter().filter(|segment| segment.descends).count();
+        descents > 1 || self.segments.iter().any(repeats)
+    }
+
     /// Where a new value would go.
     pub fn place(&self) -> Place<'_> {
         let Some((last, before)) = self.segments.split_last() else { return Place::Root };
@@ -143,11 +194,15 @@ impl Path {
 
 impl Segment {
     fn is_single(&self) -> bool {
+        self.plain().is_some()
+    }
+
+    fn plain(&self) -> Option<PlainStep<'_>> {
         match &self.selector {
-            _ if self.descends => false,
-            Selector::Names(names) => names.len() == 1,
-            Selector::Indexes(indexes) => indexes.len() == 1,
-            Selector::Slice { .. } | Selector::All | Selector::Filter(_) => false,
+            _ if self.descends => None,
+            Selector::Names(names) if names.len() == 1 => Some(PlainStep::Name(&names[0])),
+            Selector::Indexes(all) if all.len() == 1 => Some(PlainStep::Index(all[0])),
+            _ => None,
         }
     }
 }
@@ -158,6 +213,7 @@ struct Parser<'a> {
     rest: &'a [u8],
     len: usize,
     nesting: usize,
+    rules: Rules,
 }
 
 impl Parser<'_> {
@@ -191,7 +247,10 @@ impl Parser<'_> {
             let selector = self.in_brackets()?;
             return self.expect("]", "expected ']'").map(|()| selector);
         }
-        let is_of_name = |byte: &&u8| **byte > b' ' && !PUNCTUATION.contains(byte);
+        let is_of_name = |byte: &&u8| match **byte {
+            b'+' => self.rules == Rules::Current,
+            byte => byte > b' ' && !PUNCTUATION.contains(&byte),
+        };
         let (name, rest) = self.rest.split_at(self.rest.iter().take_while(is_of_name).count());
         if name.is_empty() {
             return Err("expected a name");

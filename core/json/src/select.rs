@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::compare::order;
 use crate::limit::{Limit, MATCHES_MAX, Steps, VALUE_STEPS};
 use crate::matches::Matches;
-use crate::path::{Comparison, Filter, Operand, Path, Segment, Selector};
+use crate::path::{Comparison, Filter, Operand, Path, Rules, Segment, Selector};
 use crate::value::{Kind, Value};
 
 impl Path {
@@ -15,7 +15,9 @@ impl Path {
     pub fn select<'a>(&self, text: &'a [u8], steps: &mut Steps) -> Result<Matches<'a>, Limit> {
         let root = Value::root(text);
         let absolute = BTreeMap::new();
-        let mut search = Search { root, steps, found: Matches::default(), absolute, kept: 0 };
+        let rules = self.rules;
+        let mut search =
+            Search { root, rules, steps, found: Matches::default(), absolute, kept: 0 };
         search.follow(&self.segments, root)?;
         Ok(search.found)
     }
@@ -23,6 +25,7 @@ impl Path {
 
 struct Search<'a, 's> {
     root: Value<'a>,
+    rules: Rules,
     steps: &'s mut Steps,
     /// The matches so far. Those of a filter's operands lie behind them, until it has decided.
     found: Matches<'a>,
@@ -74,7 +77,8 @@ impl<'a> Search<'a, '_> {
         let mut passed = 0;
         for index in indexes {
             self.steps.take(VALUE_STEPS)?;
-            let Some(position) = position(*index, len) else { continue };
+            let first = (self.rules == Rules::Current).then_some(0);
+            let Some(position) = position(*index, len).or(first) else { continue };
             if position < passed {
                 elements = of.children();
                 passed = 0;

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use driftless_json::Path;
+use driftless_json::{Path, Rules};
 
 use crate::error::{Error, invalid, quoted, unsupported};
 use crate::vector::Shape;
@@ -181,6 +181,8 @@ fn must_be_identifier(mut words: Words<'_, '_>) -> bool {
     false
 }
 
+/// Definitions are in logs, so their paths keep the rules by which they were first read.
 pub(crate) fn parse_path(text: &[u8]) -> Result<Path, Error> {
-    Path::parse(text).map_err(|why| invalid!("Invalid JSONPath `{}`: {why}", quoted(text)))
+    Path::parse_by(Rules::Earlier, text)
+        .map_err(|why| invalid!("Invalid JSONPath `{}`: {why}", quoted(text)))
 }

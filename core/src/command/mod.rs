@@ -141,7 +141,6 @@ pub(crate) use operation::{
 };
 pub(crate) use quota::{Built, EXEC_OOM, Grant, OOM, Quota};
 pub(crate) use reading_transaction::{EXEC_RO, resolve_sent};
-pub(crate) use restore::restoring_modules;
 pub(crate) use ring::closes_keyspace;
 pub(crate) use ring::{RING_APPLY, named_node, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};

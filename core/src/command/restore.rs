@@ -19,8 +19,8 @@ use crate::command::spec::{Argument, KEY, REPLACE, Spec};
 use crate::command::stream_payload::StreamFilling;
 use crate::command::table::{CommandId, code_of};
 use crate::command::texts;
-use crate::command::types::ModuleType;
-use crate::rdb::{self, HashField, ModuleId, Payload, Piece, Sink, Source};
+use crate::command::types::{Decode, ModuleType};
+use crate::rdb::{self, HashField, Payload, Piece, Sink, Source};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 use crate::store::{Collection, Edit, EventClass, Field, Score, StreamEdit, Type};
@@ -28,7 +28,7 @@ use crate::time::WallTime;
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] =
-    &[generic("restore", -4, Run::Write(restore::<false>), WRITE | DENYOOM)
+    &[generic("restore", -4, Run::Write(restore::<6>), WRITE | DENYOOM)
         .level(Level::STREAMS)
         .revised()
         .amplifying()
@@ -51,30 +51,38 @@ pub(super) const ROWS: &[Spec] =
             Argument::integer("frequency").after("FREQ").optional(),
         ])];
 
-const RESTORE: CommandId = CommandId::named("restore");
+pub(super) const RESTORE: CommandId = CommandId::named("restore");
 
 /// The row for the value of a module. Earlier logs hold such commands too, which have failed. So
 /// this row has its own code, its own mark in a transaction, and its own name in a call across
 /// partitions.
 pub(super) static RESTORE_MODULE: Spec =
-    Spec { run: Run::Write(restore::<true>), code: code_of(NAME_FOR_MODULES), ..*RESTORE.spec() };
+    Spec { run: Run::Write(restore::<7>), code: code_of(NAME_FOR_MODULES), ..*RESTORE.spec() };
 pub(super) const NAME_FOR_MODULES: &str = "restore module";
 
 pub(super) fn is_of_module(spec: &Spec) -> bool {
     spec.code == RESTORE_MODULE.code
 }
 
-/// The row with which a cluster of this level runs a command.
-#[inline]
-pub(crate) fn restoring_modules<'s>(spec: &'s Spec, args: &Args<'_>, level: Level) -> &'s Spec {
-    let payload = args.get(3).filter(|_| spec.id == RESTORE);
-    let module = payload.and_then(|payload| ModuleType::of_name_in(rdb::id_in(payload).ok()?.0));
-    if module.is_some_and(|row| row.level <= level) { &RESTORE_MODULE } else { spec }
+/// The row from release 0.8 on. It judges a payload by its contents, whatever its version is.
+pub(super) static RESTORE_0_8: Spec =
+    Spec { run: Run::Write(restore::<8>), code: code_of("restore 0.8"), ..*RESTORE.spec() };
+
+/// The row with which a cluster of this level restores a payload.
+pub(super) fn row<'s>(spec: &'s Spec, args: &Args<'_>, level: Level) -> &'s Spec {
+    if level >= Level::RELEASE_0_8 {
+        return &RESTORE_0_8;
+    }
+    let module = args.get(3).and_then(|it| ModuleType::of_name_in(rdb::id_in(it).ok()?.0));
+    if module.is_some_and(|row| row.level <= level) { &RESTORE_MODULE } else { spec.at(level) }
 }
 
 const BUSY: &str = "BUSYKEY Target key name already exists.";
 const OTHER_ENCODING: &str = "ERR Bad data format: Driftless reads ReJSON-RL only in encoding 3. \
                               For encoding 4 and others, copy the key by JSON.GET and JSON.SET";
+const UNKNOWN_MODULE: &str =
+    "ERR Bad data format: Driftless lacks this module type, or its encoding";
+const UNKNOWN_TYPE: &str = "ERR Bad data format: Driftless has no such type";
 const TOO_LONG_FOR_TYPE: &str = "ERR the value exceeds the largest size of its type";
 const NEGATIVE_TTL: &str = "ERR Invalid TTL value, must be >= 0";
 const NEGATIVE_IDLETIME: &str = "ERR Invalid IDLETIME value, must be >= 0";
@@ -86,9 +94,13 @@ const BAD_DATA: &str = "ERR Bad data format";
 const STRING_MOST: usize = 512 << 20;
 /// Expanding and checking this many compressed bytes takes as long as a visit of one item.
 const EXPANDED_PER_ITEM: usize = 128;
+/// The same for decoding the string of a module, in which two bytes may be a float to print.
+const DECODED_PER_ITEM: usize = 16;
 
 /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
-fn restore<'a, const TAKES_MODULES: bool>(
+///
+/// It runs by the rules of release 0.`MINOR`.
+fn restore<'a, const MINOR: u8>(
     args: &Args<'a>,
     apply: Apply<'_>,
     reply: &mut Reply<'_>,
@@ -104,9 +116,16 @@ fn restore<'a, const TAKES_MODULES: bool>(
         moment if options.is_absolute => Some(WallTime(moment)),
         millis => Some(WallTime(keys.now().0.saturating_add(millis))),
     };
-    let payload = Payload::open(args.at(3)).map_err(|_| WRONG_FOOTER)?;
-    let value = match payload.module().filter(|_| TAKES_MODULES) {
-        Some((id, fields)) => Restored::of_module(id, fields, &keys),
+    let open = if MINOR < 8 { Payload::open_as_0_7 } else { Payload::open };
+    let payload = open(args.at(3)).map_err(|_| WRONG_FOOTER)?;
+    let value = match payload.module().filter(|_| MINOR >= 7) {
+        Some((id, fields)) => match (ModuleType::of_id(id), ModuleType::decoder_of(id)) {
+            (Some(row), _) => Restored::of_module(row, None, fields, &keys),
+            _ if MINOR < 8 => return Err(OTHER_ENCODING.into()),
+            (_, Some((row, decode))) => Restored::of_module(row, Some(decode), fields, &keys),
+            (None, None) => return Err(UNKNOWN_MODULE.into()),
+        },
+        None if MINOR >= 8 && payload.has_unknown_type() => return Err(UNKNOWN_TYPE.into()),
         None => Restored::read(payload, &keys),
     };
     let value = value.map_err(|Refused(stop)| stop)?;
@@ -205,16 +224,25 @@ impl Restored {
         Ok(done.map(|()| Self::Collection(collection))?)
     }
 
-    fn of_module(id: ModuleId, mut fields: Source<'_>, keys: &Keys<'_>) -> Result<Self, Refused> {
-        let row = ModuleType::of_id(id).ok_or(Refused(Stop::Error(OTHER_ENCODING)))?;
+    fn of_module(
+        row: &ModuleType,
+        decode: Option<Decode>,
+        mut fields: Source<'_>,
+        keys: &Keys<'_>,
+    ) -> Result<Self, Refused> {
         let mut survey = Survey { keys, kind: None };
         let string = fields.module_string(&mut survey)?;
         if !fields.rest().is_empty() {
             return Err(Malformed.into());
         }
-        survey.claim(string.len() / EXPANDED_PER_ITEM, 0)?;
         let mut text = Vec::new();
-        (row.normalize)(&string, &mut text)?;
+        if let Some(decode) = decode {
+            survey.claim(string.len() / DECODED_PER_ITEM, 0)?;
+            text = decode(&string)?;
+        } else {
+            survey.claim(string.len() / EXPANDED_PER_ITEM, 0)?;
+            (row.normalize)(&string, &mut text)?;
+        }
         if text.len() > row.most_bytes {
             return Err(Refused(Stop::Error(TOO_LONG_FOR_TYPE)));
         }

@@ -527,7 +527,7 @@ pub mod access {
         "not_key",
     ];
     /// Reads the value.
-    pub(crate) const RO: u32 = 1;
+    pub const RO: u32 = 1;
     /// Reads and changes the value.
     pub(crate) const RW: u32 = 1 << 1;
     /// Overwrites the value.

@@ -417,7 +417,8 @@ pub(super) fn write_of(code: u32) -> Option<&'static Spec> {
     loop {
         let (there, id) = CODES[place];
         if there == 0 {
-            let unlisted = [&scripts::FUNCTION_VIA, &restore::RESTORE_MODULE];
+            let unlisted =
+                [&scripts::FUNCTION_VIA, &restore::RESTORE_MODULE, &restore::RESTORE_0_8];
             return unlisted.into_iter().find(|spec| spec.code == code);
         }
         if there == code {

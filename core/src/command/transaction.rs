@@ -25,7 +25,7 @@ use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
 use crate::command::quota::EXEC_OOM;
 use crate::command::reading_transaction;
-use crate::command::restore::{RESTORE_MODULE, is_of_module};
+use crate::command::restore::{RESTORE, RESTORE_0_8, RESTORE_MODULE, is_of_module};
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::search::FT_SEARCH;
@@ -84,6 +84,8 @@ const COMPARES: u8 = 1;
 const CLAIMS: u8 = 2;
 /// The same for RESTORE with the value of a module.
 const RESTORES_MODULE: u8 = 3;
+/// The same for RESTORE by the rules of release 0.8.
+const RESTORES_0_8: u8 = 4;
 /// Set in the keyspace of a revised command that runs in its current edition.
 const CURRENT: u8 = 128;
 /// Set there if the command replies in the other protocol than EXEC, because it follows a HELLO.
@@ -164,7 +166,11 @@ impl Collected {
         let edition = if spec.is_some_and(|spec| spec.revision.is_some()) { CURRENT } else { 0 };
         self.commands += 1;
         let [a, b, c, d] = (args.len() as u32).to_le_bytes();
-        let mark = if spec.is_some_and(is_of_module) { Some(RESTORES_MODULE) } else { mark(args) };
+        let mark = match spec {
+            Some(spec) if is_of_module(spec) => Some(RESTORES_MODULE),
+            Some(spec) if spec.code == RESTORE_0_8.code => Some(RESTORES_0_8),
+            _ => mark(args),
+        };
         let switched = if self.is_switched { SWITCHED } else { 0 };
         let head = [keyspace.0 | edition | switched, a, b, c, d, mark.unwrap_or(0)];
         self.push(&head[..5 + usize::from(mark.is_some())]);
@@ -254,10 +260,10 @@ impl Collected {
         bytes
     }
 
-    /// A transaction of one command.
-    pub(crate) fn of(keyspace: Keyspace, args: &Args<'_>) -> Self {
+    /// A transaction of one command, for a cluster of this level.
+    pub(crate) fn of(keyspace: Keyspace, args: &Args<'_>, level: Level) -> Self {
         let mut alone = Self::default();
-        alone.add(keyspace, args);
+        alone.add_as(resolve(args).ok().map(|spec| spec.running(args, level)), keyspace, args);
         alone
     }
 
@@ -339,7 +345,8 @@ impl<'a> Transaction<'a> {
             let spec = match (head.rest(), mark(&args)) {
                 ([], Some(COMPARES)) => &SET_WITHOUT_COMPARISONS,
                 ([], Some(CLAIMS)) => spec.at(Level::RELEASE_0_4),
-                ([RESTORES_MODULE], _) if spec.id == RESTORE_MODULE.id => &RESTORE_MODULE,
+                ([RESTORES_MODULE], _) if spec.id == RESTORE => &RESTORE_MODULE,
+                ([RESTORES_0_8], _) if spec.id == RESTORE => &RESTORE_0_8,
                 (found, mark) if found == mark.as_slice() => spec,
                 _ => return Err(Malformed),
             };

@@ -5,14 +5,14 @@
 pub struct Version(pub u16);
 
 impl Version {
-    /// The latest version of Redis that this module reads: that of Redis 8.8.
-    pub const REDIS: Self = Self(14);
+    /// The version of Redis 8.8, the latest that release 0.7 has read.
+    pub const REDIS_8_8: Self = Self(14);
     /// The version of Valkey 9. Earlier releases of Valkey write version 11.
     pub const VALKEY: Self = Self(80);
 
-    /// Whether this module reads the version.
-    pub fn is_known(self) -> bool {
-        self <= Self::REDIS || self == Self::VALKEY
+    /// Whether it is one of Valkey's own. Valkey leaves all lower numbers to Redis.
+    pub fn is_of_valkey(self) -> bool {
+        self >= Self::VALKEY
     }
 }
 
@@ -71,10 +71,14 @@ pub enum Form {
     Stream5,
     /// Valkey's hash with a deadline behind each field.
     Hash2,
+    /// The names of a template, and a listpack of its id and the values.
+    HashTemplateListpack,
+    /// The names of a template, and the values.
+    HashTemplateArray,
 }
 
 /// Each form, its byte, and the version that is written for it: its first one, but at least 6.
-const FORMS: [(Form, u8, u16); 26] = [
+const FORMS: [(Form, u8, u16); 28] = [
     (Form::String, 0, 6),
     (Form::List, 1, 6),
     (Form::Set, 2, 6),
@@ -101,16 +105,21 @@ const FORMS: [(Form, u8, u16); 26] = [
     (Form::Stream4, 26, 13),
     (Form::Stream5, 27, 14),
     (Form::Hash2, 22, Version::VALKEY.0),
+    (Form::HashTemplateListpack, 29, 15),
+    (Form::HashTemplateArray, 31, 15),
 ];
 
 impl Form {
     /// The form that a byte names in a version; `None` if this module cannot read it. From 22 on,
     /// Redis and Valkey give the bytes different meanings.
     pub fn of(byte: u8, version: Version) -> Option<Self> {
-        let is_meant = |first| {
-            byte < 22 || (Version(first) == Version::VALKEY) == (version == Version::VALKEY)
-        };
+        let is_meant = |first| byte < 22 || Version(first).is_of_valkey() == version.is_of_valkey();
         FORMS.iter().find(|row| row.1 == byte && is_meant(row.2)).map(|row| row.0)
+    }
+
+    /// Whether it is a hash that shares the names of its fields with others.
+    pub fn is_of_template(self) -> bool {
+        matches!(self, Self::HashTemplateListpack | Self::HashTemplateArray)
     }
 
     /// The byte that names the form.

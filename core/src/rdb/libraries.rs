@@ -3,12 +3,13 @@
 
 use alloc::vec::Vec;
 
-use crate::bytes::{Malformed, put_u16, put_u64};
-use crate::rdb::{Payload, Piece, Sink, Source, checksum, ensure, put_string};
+use crate::bytes::Malformed;
+use crate::rdb::payload::end_payload;
+use crate::rdb::{Payload, Piece, Sink, Source, Version, ensure, put_string};
 
 const LIBRARY: u8 = 0xF5;
 /// The version of Redis 7.0, the first with functions.
-const VERSION: u16 = 10;
+const VERSION: Version = Version(10);
 
 /// Appends the payload of these libraries to `out`.
 pub(crate) fn put_libraries<'a>(out: &mut Vec<u8>, codes: impl Iterator<Item = &'a [u8]>) {
@@ -17,14 +18,19 @@ pub(crate) fn put_libraries<'a>(out: &mut Vec<u8>, codes: impl Iterator<Item = &
         out.push(LIBRARY);
         put_string(out, code);
     }
-    put_u16(out, VERSION);
-    let sum = checksum(0, &out[start..]);
-    put_u64(out, sum);
+    end_payload(out, start, VERSION);
+}
+
+/// The payload of a later server, with a version that FUNCTION RESTORE takes.
+pub fn relabel_libraries(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
+    let mut out = Payload::open(payload)?.value.to_vec();
+    end_payload(&mut out, 0, VERSION);
+    Ok(out)
 }
 
 /// The code of each library in a payload. Compressed ones may have `most` bytes together.
 pub(crate) fn libraries(payload: &[u8], most: usize) -> Result<Vec<Vec<u8>>, Malformed> {
-    let mut source = Source::new(Payload::open(payload)?.value);
+    let mut source = Source::new(Payload::open_as_0_7(payload)?.value);
     let mut codes = Vec::new();
     let left = &mut Allowance(most);
     while let Ok(mark) = source.byte() {

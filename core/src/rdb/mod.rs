@@ -1,9 +1,9 @@
 //! Values in the format of Redis: the payloads of DUMP and RESTORE, and the values of RDB files.
 //!
 //! A value is a byte that names its [`Form`], and a body. In a file, the key lies between the two.
-//! [`Source`] reads all forms up to Redis 8.8 and Valkey 9, except arrays. It passes a value to a
-//! [`Sink`] piece by piece. The `put_` functions write the oldest form that holds a value, so that
-//! old servers can read it too. The value of a module has a [`ModuleId`] in place of a form.
+//! [`Source`] reads all forms up to Redis 8.10 and Valkey 9.1, except arrays. It passes a value to
+//! a [`Sink`] piece by piece. The `put_` functions write the oldest form that holds a value, so
+//! that old servers can read it too. The value of a module has a [`ModuleId`] in place of a form.
 //!
 //! **Invariant: no length is believed before its bytes are there.** This module knows no store.
 
@@ -15,6 +15,7 @@ mod packed;
 mod payload;
 mod source;
 mod stream;
+mod template;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -22,6 +23,7 @@ mod word;
 mod write;
 
 pub use form::{Form, Version};
+pub use libraries::relabel_libraries;
 pub(crate) use libraries::{libraries, put_libraries};
 pub(crate) use module::id_in;
 pub use module::{MODULE, ModuleId, module_frame, put_module_payload};
@@ -31,6 +33,7 @@ pub use stream::{
     Consumer, ConsumerGroup, EntryFields, Holder, Pending, Section, StreamAssembly, StreamId,
     StreamNodes, StreamPart, StreamState, StreamWriter,
 };
+pub use template::{COUNTED_NAMES, PACKED_NAMES};
 pub use word::Word;
 pub(crate) use write::put_members;
 pub use write::{

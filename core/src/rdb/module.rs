@@ -18,6 +18,10 @@ const SINCE: Version = Version(8);
 
 /// The kinds of fields.
 const END: u64 = 0;
+const SIGNED: u64 = 1;
+const UNSIGNED: u64 = 2;
+const FLOAT: u64 = 3;
+const DOUBLE: u64 = 4;
 const STRING: u64 = 5;
 
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -80,6 +84,24 @@ impl<'a> Source<'a> {
         let string = self.string(sink)?;
         ensure(self.length()? == END)?;
         Ok(string)
+    }
+
+    /// Passes what modules have attached to a key: a count, and for each a class and fields.
+    pub(super) fn skip_attachments(&mut self) -> Result<(), Malformed> {
+        for _ in 0..self.length()? {
+            self.bytes(4)?;
+            loop {
+                match self.length()? {
+                    END => break,
+                    SIGNED | UNSIGNED => self.length().map(drop),
+                    FLOAT => self.bytes(4).map(drop),
+                    DOUBLE => self.bytes(8).map(drop),
+                    STRING => self.skip_string(),
+                    _ => Err(Malformed),
+                }?;
+            }
+        }
+        Ok(())
     }
 }
 

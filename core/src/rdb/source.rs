@@ -55,6 +55,16 @@ impl<'a> Source<'a> {
         Ok(bytes.fold(high.into(), |number, byte| number << 8 | u64::from(*byte)))
     }
 
+    /// Passes a string in any encoding, without expanding it.
+    pub(super) fn skip_string(&mut self) -> Result<(), Malformed> {
+        let stored = match self.rest().first() {
+            Some(0xC0..=0xC2) => 1 << (self.byte()? & 3),
+            Some(0xC3) => (self.byte()?, self.length()?, self.length()?).1,
+            _ => self.length()?,
+        };
+        self.bytes(stored).map(drop)
+    }
+
     /// Reads a string in any encoding. The sink must allow a compressed one.
     pub fn string<S: Sink>(&mut self, sink: &mut S) -> Result<Cow<'a, [u8]>, S::Error> {
         let Some(&encoding @ 0xC0..=0xC3) = self.rest().first() else {

@@ -35,6 +35,7 @@ impl Source<'_> {
                 PACKED_NODE => self.packed(form, sink),
                 _ => Err(Malformed.into()),
             }),
+            Form::HashTemplateListpack | Form::HashTemplateArray => self.template_hash(form, sink),
             Form::HashListpackEx => {
                 self.millis()?;
                 self.packed(form, sink)

@@ -139,6 +139,8 @@ pub(crate) struct Cli {
     /// With --load: leave the users, settings and existing search indexes as they are
     #[arg(long, conflicts_with_all = ["servers", "command", "save"])]
     keys_only: bool,
+    #[command(flatten)]
+    skips: super::indexes::Skips,
     /// With --load: leave the passwords of these users as they are
     #[arg(long, value_name = "USER,..", value_delimiter = ',', requires = "load")]
     keep_passwords: Vec<String>,

@@ -4,12 +4,48 @@
 use std::io;
 
 use driftless::answer::is_for_now;
-use driftless::indexes::Index;
+use driftless::indexes::{ELSEWHERE, HAS_ALIAS, HAS_SYNONYMS, Index, UNNAMED, shown};
+use driftless_core::ids::KEYSPACES;
 
-use super::resp::{Answer, Connection};
+use super::resp::{Answer, Connection, unexpected};
 
 /// The error for a name that is taken.
 pub(super) const DIFFERS: &str = "the server has an index of this name with another definition";
+
+/// The indexes that the operator does without.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(super) struct Skips {
+    /// Go on without this search index if it cannot be copied in full; '*' stands for any
+    #[arg(long = "skip-index", value_name = "NAME,..", value_delimiter = ',')]
+    pub(super) names: Vec<String>,
+}
+
+impl Skips {
+    /// Whether it has a name, which is written as messages show it.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.names.iter().any(|own| own == UNNAMED || own == name)
+    }
+
+    /// Fails if any other index is left out. The error names all of those.
+    pub(super) fn check(&self, indexes: &[Index]) -> io::Result<()> {
+        let mut causes = Vec::new();
+        let mut names = Vec::new();
+        for index in indexes.iter().filter(|index| !self.has(&shown(&index.name))) {
+            if let Err(why) = &index.definition {
+                causes.push(format!("{}: {why}", index.title()));
+                names.push(shown(&index.name));
+            }
+        }
+        if names.is_empty() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "cannot copy {}. To go on without, add --skip-index '{}'",
+            causes.join("; nor "),
+            names.join(",")
+        )))
+    }
+}
 
 /// The outcome of FT._LIST.
 #[derive(Debug)]
@@ -47,7 +83,7 @@ pub(super) fn named<'i>(indexes: &'i [Index], name: &[u8]) -> Option<&'i Index> 
 
 pub(super) fn list(connection: &mut Connection) -> io::Result<Listing> {
     let names = match call(connection, &[b"FT._LIST"])? {
-        Answer::Array(names) | Answer::Set(names) => names,
+        names @ (Answer::Array(_) | Answer::Set(_)) => names_in(names).ok_or_else(unexpected)?,
         Answer::Error(text) if text.starts_with("NOPERM") => {
             return Ok(if counts_none(connection) {
                 Listing::Shown(Vec::new())
@@ -59,22 +95,58 @@ pub(super) fn list(connection: &mut Connection) -> io::Result<Listing> {
     };
     let mut indexes = Vec::new();
     for name in names {
-        match name {
-            Answer::Simple(name) => indexes.extend(describe(connection, name.as_bytes())?),
-            Answer::Bulk(name) => indexes.extend(describe(connection, &name)?),
-            _ => return Err(super::resp::unexpected()),
-        }
+        indexes.extend(describe(connection, &name)?);
     }
+    Ok(Listing::Shown(indexes))
+}
+
+/// The same for a server that is copied. What it forbids or keeps elsewhere is left out by name.
+pub(super) fn list_of_source(connection: &mut Connection) -> io::Result<Listing> {
+    let mut indexes = match list(connection)? {
+        Listing::Shown(indexes) => indexes,
+        Listing::Absent => return Ok(Listing::Absent),
+        Listing::Forbidden(why) => return Ok(Listing::Shown(vec![Index::unnamed(&why)])),
+    };
+    // Valkey has indexes in each database. Redis lists the same ones in all.
+    for keyspace in 1..KEYSPACES {
+        if matches!(connection.call(&["SELECT", &keyspace.to_string()])?, Answer::Error(_)) {
+            break;
+        }
+        let names = names_in(connection.call(&["FT._LIST"])?).unwrap_or_default();
+        let is_new = |name: &&Vec<u8>| named(&indexes, name).is_none();
+        let new = names.iter().filter(is_new).map(|name| Index::left_out(name, ELSEWHERE));
+        let mut new: Vec<_> = new.collect();
+        for index in &mut new {
+            // It may have been created in database 0 meanwhile.
+            *index = describe(connection, &index.name)?.unwrap_or_else(|| index.clone());
+        }
+        indexes.append(&mut new);
+    }
+    connection.call(&["SELECT", "0"])?;
     Ok(Listing::Shown(indexes))
 }
 
 /// `None` if there is no such index.
 pub(super) fn describe(connection: &mut Connection, name: &[u8]) -> io::Result<Option<Index>> {
-    Ok(match call(connection, &[b"FT.INFO", name])? {
-        Answer::Error(text) if is_unknown(&text) => None,
-        Answer::Error(text) => Some(Index::left_out(name, &text)),
-        info => Some(Index::of_info(name, &info)),
-    })
+    let info = match call(connection, &[b"FT.INFO", name])? {
+        Answer::Error(text) if is_unknown(&text) => return Ok(None),
+        Answer::Error(text) => return Ok(Some(Index::left_out(name, &text))),
+        info => info,
+    };
+    if let Some(own) = Index::of_own_info(&info) {
+        return Ok(Some(own));
+    }
+    // FT.INFO shows neither. A server that lacks one of these commands replies with an error.
+    for (command, why) in [("FT.SYNDUMP", HAS_SYNONYMS), ("FT.ALIASLIST", HAS_ALIAS)] {
+        let why = match call(connection, &[command.as_bytes(), name])? {
+            Answer::Error(text) if text.starts_with("NOPERM") => text,
+            Answer::Array(items) | Answer::Set(items) if !items.is_empty() => why.to_owned(),
+            Answer::Map(pairs) if !pairs.is_empty() => why.to_owned(),
+            _ => continue,
+        };
+        return Ok(Some(Index::left_out(name, &why)));
+    }
+    Ok(Some(Index::of_info(name, &info)))
 }
 
 /// Succeeds also if the server has the same index. An index that is left out needs nothing.
@@ -123,6 +195,16 @@ fn offer(connection: &mut Connection, index: &Index) -> io::Result<Option<Index>
         Some(found) => Ok(Some(found).filter(|found| !found.is_like(index))),
         None => Err(io::Error::other(DIFFERS)),
     }
+}
+
+fn names_in(listing: Answer) -> Option<Vec<Vec<u8>>> {
+    let (Answer::Array(names) | Answer::Set(names)) = listing else { return None };
+    let bytes = |name| match name {
+        Answer::Simple(name) => Some(name.into_bytes()),
+        Answer::Bulk(name) => Some(name),
+        _ => None,
+    };
+    names.into_iter().map(bytes).collect()
 }
 
 /// Runs a command in keyspace 0. Fails if a later attempt may get another answer.

@@ -18,11 +18,12 @@ use std::collections::VecDeque;
 use std::io;
 
 use driftless::answer::is_for_now;
+use driftless::backup::portable;
 use driftless::value::is_wrong_type;
 use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{MODULE, Payload, put_module_payload};
 
-use super::replay::Words;
+use super::replay::{self, Words};
 use super::resp::{Answer, Connection, unexpected};
 use budget::Budget;
 use digest::{Found, difference};
@@ -185,6 +186,39 @@ impl Reader {
         self.dumps(connection, &batch.keys)
     }
 
+    /// The value of each key in its keyspace, with the replication ID and offset of that moment.
+    pub(super) fn read_with_offsets(
+        &self,
+        connection: &mut Connection,
+        keys: &[(u64, Vec<u8>)],
+    ) -> io::Result<Vec<(Value, (String, u64))>> {
+        // A cluster takes no transaction with several slots.
+        let commands = keys.iter().flat_map(|(keyspace, key)| {
+            let keyspace = keyspace.to_string();
+            let all: [&[&[u8]]; 6] = [
+                &[b"SELECT", keyspace.as_bytes()],
+                &[b"MULTI"],
+                &self.ttl_command(key),
+                &[b"DUMP", key],
+                &[b"INFO", b"replication"],
+                &[b"EXEC"],
+            ];
+            all.map(replay::owned)
+        });
+        let read = |answer| {
+            let Answer::Array(answers) = answer else { return Err(unexpected()) };
+            let Ok([ttl, dump, Answer::Bulk(info)]) = <[Answer; 3]>::try_from(answers) else {
+                return Err(unexpected());
+            };
+            let info = String::from_utf8_lossy(&info);
+            let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+            let offset = field("master_repl_offset:").and_then(|it| it.parse().ok());
+            let at = field("master_replid:").map(str::to_owned).zip(offset);
+            Ok((self.value(ttl, dump)?, at.ok_or_else(unexpected)?))
+        };
+        connection.ask_all(commands)?.into_iter().skip(5).step_by(6).map(read).collect()
+    }
+
     /// The digests of any number of keys. It holds one batch of values at a time.
     pub(super) fn digests(
         &mut self,
@@ -288,6 +322,7 @@ impl Reader {
             (Answer::Integer(-2), _) | (_, Answer::Null) => Ok(Value::Missing),
             (Answer::Integer(time), Answer::Bulk(payload)) => {
                 let at = if self.has_expire_time { time } else { time.saturating_add(now()) };
+                let payload = portable(&payload).unwrap_or(payload);
                 Ok(Value::Present(Dump { payload, expires_at: (time >= 0).then_some(at) }))
             }
             _ => Err(unexpected()),

@@ -10,11 +10,14 @@ mod restore;
 use std::io;
 use std::str::FromStr;
 
+use driftless::backup::portable;
 use driftless_core::bytes::Malformed;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::command::{self, Scope, Spec};
 use driftless_core::ids::KEYSPACES;
-use driftless_core::rdb::{Form, HashField, Payload, Piece, Sink, put_hash, put_payload};
+use driftless_core::rdb::{
+    Form, HashField, Payload, Piece, Sink, put_hash, put_payload, relabel_libraries,
+};
 use driftless_core::resp::{Args, Proto, Reply};
 
 use super::resp::Connection;
@@ -57,6 +60,13 @@ impl Postponed {
         if name == b"RESTORE-ASKING" {
             return self.adapt(&[&[b"RESTORE".as_slice()], &words[1..]].concat());
         }
+        if let (b"FUNCTION", [_, verb, payload, ..]) = (&name[..], words)
+            && verb.eq_ignore_ascii_case(b"RESTORE")
+        {
+            let mut adapted = owned(words);
+            adapted[2] = relabel_libraries(payload).ok()?;
+            return Some(adapted);
+        }
         let (at, (unit, is_absolute)) = time_in(&name, words)?;
         let mut adapted = owned(words);
         if let Some(time) = number::<i64>(words.get(at)?).filter(|time| *time > 0) {
@@ -65,11 +75,14 @@ impl Postponed {
             let late = self.postpone(end, name.starts_with(b"H"));
             adapted[at] = (time + (late - end) / unit).to_string().into_bytes();
         }
-        if name == b"RESTORE"
-            && let Some(payload) = with_postponed_fields(words.get(3)?)
-        {
-            adapted[3] = payload;
-            self.fields = true;
+        if name == b"RESTORE" {
+            if let Some(payload) = portable(words.get(3)?) {
+                adapted[3] = payload;
+            }
+            if let Some(payload) = with_postponed_fields(&adapted[3]) {
+                adapted[3] = payload;
+                self.fields = true;
+            }
         }
         Some(adapted)
     }

@@ -33,6 +33,8 @@ pub(super) const INDEXES: Note<'static> =
 
 /// The bytes that begin the records of an RDB file, other than keys.
 pub(super) mod opcode {
+    /// Redis: names of fields that hashes share.
+    pub(in crate::backup) const TEMPLATE: u8 = 0xF2;
     /// Redis: what modules attach to a key. Valkey: slots that were arriving.
     pub(in crate::backup) const KEY_META: u8 = 0xF3;
     pub(in crate::backup) const SLOT_INFO: u8 = 0xF4;

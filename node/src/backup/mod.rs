@@ -14,6 +14,7 @@ mod marks;
 mod moment;
 mod older;
 mod parts;
+mod portable;
 mod read;
 mod script;
 mod sink;
@@ -28,6 +29,8 @@ mod writer;
 
 pub use moment::Moment;
 pub use parts::each_part;
+#[doc(hidden)]
+pub use portable::portable;
 pub use read::{Contents, Input, Place, Skipped, Target, User, Wanted, read, split};
 pub use script::is_stream;
 pub(crate) use spool::spool_in;

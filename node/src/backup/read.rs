@@ -4,10 +4,13 @@
 
 mod commands;
 mod cut;
+mod documents;
 mod indexes;
 mod input;
+mod items;
 mod rdb;
 mod search_record;
+mod templates;
 mod words;
 
 use std::collections::BTreeMap;
@@ -21,7 +24,7 @@ pub use words::split;
 use crate::answer::Answer;
 use crate::backup::marks::{HEADER, Note};
 use crate::backup::{gzip, invalid, resembles};
-use crate::indexes::{Index, UNNAMED};
+use crate::indexes::Index;
 use crate::{clock, unicode, value};
 
 const EMPTY: &str = "the file is empty: 0.1.0 saved a cluster without keys that way, but a later \
@@ -70,6 +73,12 @@ pub trait Target {
 
     /// Learns of a key that has no commands. A long name is cut. `kind` is that of [`Skipped`].
     fn skipped_key(&mut self, _name: &[u8], _kind: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Sees the search indexes as soon as they are certain, and again at the end of the file.
+    #[doc(hidden)]
+    fn check_indexes(&mut self, _indexes: &[Index]) -> io::Result<()> {
         Ok(())
     }
 
@@ -145,11 +154,6 @@ impl Contents {
         let keys = self.skipped.values().filter(|it| it.first.is_some());
         keys.map(|it| it.count - it.expired).sum()
     }
-
-    /// Whether it may have search indexes of which not even the names are known.
-    pub fn has_unnamed_indexes(&self) -> bool {
-        self.warnings.iter().any(|warning| warning.starts_with(UNNAMED))
-    }
 }
 
 /// A user in a file.
@@ -194,6 +198,8 @@ struct Reading<'t> {
     is_aof: bool,
     /// Whether no file follows. A crash may have cut the last file of an AOF.
     is_last: bool,
+    /// Whether the server of an AOF deletes a key when JSON.DEL has emptied its document.
+    deletes_empty_documents: bool,
 }
 
 impl<'t> Reading<'t> {
@@ -208,6 +214,7 @@ impl<'t> Reading<'t> {
             indexes: indexes::Indexes::default(),
             is_aof: false,
             is_last: true,
+            deletes_empty_documents: false,
         }
     }
 

@@ -3,7 +3,7 @@
 //! Besides the commands of clients, there are internal forms that can be repeated, such as
 //! `FT._CREATEIFNX`. In a cluster, each name may begin with an underscore.
 
-use super::{Index, Words, owned, shown};
+use super::{HAS_ALIAS, HAS_SYNONYMS, Index, Words, owned, shown};
 
 /// What such a command does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,9 @@ pub enum Change {
         /// Whether the keys of the index go too.
         deletes_keys: bool,
     },
-    /// It changes no key, and something that Driftless lacks. This sentence names it.
+    /// It gives an index something that Driftless lacks, so that this one takes its place.
+    Spoil(Index),
+    /// It changes no key and no index, but something that Driftless lacks. This sentence names it.
     LeftOut(String),
 }
 
@@ -55,10 +57,11 @@ impl Change {
             }
             b"DROPINDEX" => removal(has("DD") && !keeps_keys),
             b"DROP" => removal(!keeps_keys),
-            b"ALIASADD" | b"ALIASUPDATE" | b"ALIASDEL" => left_out("aliases"),
-            b"SYNUPDATE" => left_out("synonyms"),
+            b"ALIASADD" | b"ALIASUPDATE" => Self::Spoil(Index::left_out(rest.first()?, HAS_ALIAS)),
+            b"SYNUPDATE" => Self::Spoil(Index::left_out(name, HAS_SYNONYMS)),
+            b"ALIASDEL" => left_out("aliases"),
             b"DICTADD" | b"DICTDEL" => left_out("dictionaries"),
-            b"INTERNAL_UPDATE" => left_out("the definitions of a Valkey cluster"),
+            b"INTERNAL_UPDATE" => Self::Create(Index::unnamed("a Valkey cluster has changed one")),
             _ => return None,
         })
     }
@@ -74,7 +77,7 @@ mod tests {
         let create = Some(Change::Create(index("SCHEMA t TAG")));
         let removal = |deletes_keys| Some(Change::Drop { name: b"i".to_vec(), deletes_keys });
         let extend = Change::Extend { name: b"i".to_vec(), fields: owned(&["n", "NUMERIC"]) };
-        let alias = "leaves out FT.ALIASADD \"a\": aliases are not supported";
+        let spoiled = |why| Some(Change::Spoil(Index::left_out(b"i", why)));
         for (line, expected) in [
             ("ft.create i SCHEMA t TAG", create.clone()),
             ("FT._CREATEIFNX i SCHEMA t TAG", create.clone()),
@@ -85,7 +88,8 @@ mod tests {
             ("FT.DROPINDEX i", removal(false)),
             ("FT.DROPINDEX i dd", removal(true)),
             ("FT.DROP i", removal(true)),
-            ("FT._ALIASADDIFNX a i", Some(Change::LeftOut(alias.to_owned()))),
+            ("FT._ALIASADDIFNX a i", spoiled(HAS_ALIAS)),
+            ("FT.SYNUPDATE i g1 horse pony", spoiled(HAS_SYNONYMS)),
             ("FT.SUGADD key word 1", None),
             ("FT.CREATE", None),
             ("SET i 1", None),

@@ -1,6 +1,8 @@
-//! Rebuilds the definition of an index from the reply to FT.INFO, in either protocol.
+//! Rebuilds the definition of an index from the reply to FT.INFO, of Redis or Valkey, in either
+//! protocol.
 
-use super::{Index, Words, owned};
+use super::valkey::TextOptions;
+use super::{Index, Words, owned, put_line, put_list};
 use crate::answer::Answer;
 
 /// The options of a field that have no value, in an order that Redis accepts.
@@ -18,17 +20,25 @@ const FLAGS: [&str; 8] = [
 const UNKNOWN_FORM: &str = "its FT.INFO has an unknown form";
 
 impl Index {
-    /// The index that a reply to FT.INFO describes.
+    /// The index that a reply to FT.INFO describes, if Driftless has sent that.
+    pub fn of_own_info(info: &Answer) -> Option<Self> {
+        Self::of_arguments(&texts(member(info, "create_arguments")?).ok()?)
+    }
+
+    /// The index that another server's reply describes.
     pub fn of_info(name: &[u8], info: &Answer) -> Self {
-        let own = member(info, "create_arguments").and_then(|it| texts(it).ok());
-        own.and_then(|arguments| Self::of_arguments(&arguments))
-            .unwrap_or_else(|| Self::checked(name, definition(info)))
+        Self::checked(name, definition(info))
     }
 }
 
 fn definition(info: &Answer) -> Result<Words, String> {
     let mut words = Words::new();
-    for (name, value) in members(member(info, "index_definition").ok_or(UNKNOWN_FORM)?) {
+    let rule = member(info, "index_definition").ok_or(UNKNOWN_FORM)?;
+    // Redis leaves a score of 0 out.
+    if member(rule, "default_score").is_none() {
+        put_line("SCORE 0", &mut words);
+    }
+    for (name, value) in members(rule) {
         let name = text(name)?;
         let option = match &name[..] {
             b"prefixes" => {
@@ -36,6 +46,7 @@ fn definition(info: &Answer) -> Result<Words, String> {
                 continue;
             }
             b"indexes_all" if text(value)? == b"false" => continue,
+            b"score_field" if text(value)?.is_empty() => continue,
             b"key_type" => b"ON".to_vec(),
             b"default_score" => b"SCORE".to_vec(),
             b"default_language" => b"LANGUAGE".to_vec(),
@@ -50,6 +61,7 @@ fn definition(info: &Answer) -> Result<Words, String> {
     if let Some(stop_words) = member(info, "stopwords_list") {
         put_list("STOPWORDS", texts(stop_words)?, &mut words);
     }
+    put_valkey_options(info, &mut words)?;
     words.push(b"SCHEMA".to_vec());
     let Some(Answer::Array(fields)) = member(info, "attributes") else {
         return Err(UNKNOWN_FORM.to_owned());
@@ -60,37 +72,63 @@ fn definition(info: &Answer) -> Result<Words, String> {
     Ok(words)
 }
 
+fn put_valkey_options(info: &Answer, words: &mut Words) -> Result<(), String> {
+    if let Some(language) = member(info, "language") {
+        words.extend([b"LANGUAGE".to_vec(), text(language)?]);
+    }
+    let Some(punctuation) = member(info, "punctuation") else { return Ok(()) };
+    let value = |name| member(info, name).ok_or(UNKNOWN_FORM);
+    let options = TextOptions {
+        punctuation: &text(punctuation)?,
+        shortest_stem: &text(value("min_stem_size")?)?,
+        has_offsets: text(value("with_offsets")?)? == b"1",
+        stop_words: texts(value("stop_words")?)?,
+    };
+    options.put(words)
+}
+
 /// `described` has the names and values of a field, and its flags.
 fn put_field(described: &[Vec<u8>], words: &mut Words) -> Result<(), String> {
     let described: Vec<_> = described.iter().map(Vec::as_slice).collect();
-    let [b"identifier", identifier, b"attribute", name, b"type", kind, ref options @ ..] =
-        described[..]
-    else {
+    let [b"identifier", identifier, b"attribute", name, ref options @ ..] = described[..] else {
         return Err(UNKNOWN_FORM.to_owned());
     };
-    words.extend(owned(&[identifier, b"AS", name, kind]));
-    let mut options = options.iter().copied();
+    words.extend(owned(&[identifier, b"AS", name]));
+    let mut options = options.iter().copied().peekable();
     let mut flags = Vec::new();
+    let mut is_vector = false;
     let mut algorithm = None;
     let mut shape = Words::new();
     while let Some(option) = options.next() {
         let mut value = || options.next().ok_or(UNKNOWN_FORM);
-        match option {
+        match name_in_redis(option) {
+            b"type" => {
+                let kind = value()?;
+                is_vector = kind == b"VECTOR";
+                words.push(kind.to_vec());
+            }
             b"WEIGHT" | b"SEPARATOR" => match value()? {
                 // The tags of a JSON document are not split by default.
                 b"" => (),
                 value => words.extend(owned(&[option, value])),
             },
-            b"algorithm" => algorithm = Some(value()?),
+            // In Valkey, these two begin lists.
+            b"index" => (),
+            b"algorithm" => algorithm = options.find(|word| *word != b"name"),
             b"data_type" => shape.extend(owned(&[b"TYPE", value()?])),
-            b"dim" | b"distance_metric" | b"M" | b"ef_construction" | b"ef_runtime" => {
-                shape.extend([option.to_ascii_uppercase(), value()?.to_vec()]);
+            name @ (b"dim" | b"distance_metric" | b"M" | b"ef_construction" | b"ef_runtime") => {
+                shape.extend([name.to_ascii_uppercase(), value()?.to_vec()]);
             }
-            _ if FLAGS.iter().any(|flag| flag.as_bytes() == option) => flags.push(option),
+            b"user_indexed_memory" | b"size" | b"capacity" | b"block_size" => _ = value()?,
+            flag if FLAGS.iter().any(|known| known.as_bytes() == flag) => {
+                // Valkey lists each flag, with 0 or 1.
+                let value = options.next_if(|word| matches!(*word, b"0" | b"1"));
+                flags.extend((value != Some(b"0")).then_some(flag));
+            }
             _ => return Err(format!("the option {} is not supported", option.escape_ascii())),
         }
     }
-    if kind == b"VECTOR" {
+    if is_vector {
         let algorithm = algorithm.ok_or("its FT.INFO does not describe its vectors")?;
         put_list(algorithm, shape, words);
     }
@@ -100,22 +138,31 @@ fn put_field(described: &[Vec<u8>], words: &mut Words) -> Result<(), String> {
     Ok(())
 }
 
-fn put_list(option: impl AsRef<[u8]>, items: Words, words: &mut Words) {
-    words.extend([option.as_ref().to_vec(), items.len().to_string().into_bytes()]);
-    words.extend(items);
+fn name_in_redis(option: &[u8]) -> &[u8] {
+    match option {
+        b"dimensions" => b"dim",
+        b"m" => b"M",
+        b"NO_STEM" => b"NOSTEM",
+        b"WITH_SUFFIX_TRIE" => b"WITHSUFFIXTRIE",
+        _ => option,
+    }
 }
 
-/// A field as RESP2 has it. In RESP3, its flags are the value of a pair.
+/// The words of a field, out of all its lists. In RESP3, its flags are the value of a pair.
 fn flat(field: &Answer) -> Result<Words, String> {
-    let Answer::Map(pairs) = field else { return texts(field) };
-    let mut words = Words::new();
-    for (name, value) in pairs {
-        match text(name)? {
-            name if name == b"flags" => words.extend(texts(value)?),
-            name => words.extend([name, text(value)?]),
+    let parts: Vec<&Answer> = match field {
+        Answer::Array(items) | Answer::Set(items) => items.iter().collect(),
+        Answer::Map(pairs) => {
+            let is_kept = |name: &&Answer| !text(name).is_ok_and(|name| name == b"flags");
+            pairs
+                .iter()
+                .flat_map(|(name, value)| [Some(name).filter(is_kept), Some(value)])
+                .flatten()
+                .collect()
         }
-    }
-    Ok(words)
+        word => return Ok(vec![text(word)?]),
+    };
+    Ok(parts.into_iter().map(flat).collect::<Result<Vec<_>, _>>()?.concat())
 }
 
 fn members(map: &Answer) -> Vec<(&Answer, &Answer)> {
@@ -170,11 +217,16 @@ mod tests {
     fn a_reply_gives_the_definition_or_the_option_that_is_missing_here() {
         let hash = "key_type HASH default_score 1";
         let vector = "VECTOR algorithm HNSW data_type FLOAT64 dim 2 distance_metric IP M 16";
+        let of_valkey = "VECTOR index capacity 9 dimensions 2 distance_metric IP size 0 data_type \
+                         FLOAT32 algorithm name HNSW m 16 ef_construction 200 ef_runtime 10";
         for (pairs, field, expected) in [
             (hash, "TEXT WEIGHT 5 SORTABLE NOSTEM", Ok("TEXT WEIGHT 5 NOSTEM SORTABLE")),
             (hash, "TAG SEPARATOR ; CASESENSITIVE", Ok("TAG SEPARATOR ; CASESENSITIVE")),
-            ("key_type HASH indexes_all false", "TAG SEPARATOR ", Ok("TAG")),
+            ("default_score 1 indexes_all false", "TAG SEPARATOR ", Ok("TAG")),
             (hash, vector, Ok("VECTOR HNSW 6 TYPE FLOAT64 DIM 2 DISTANCE_METRIC IP")),
+            (hash, "TAG SEPARATOR , CASESENSITIVE 0 size 1", Ok("TAG")),
+            (hash, "TEXT WITH_SUFFIX_TRIE 0 NO_STEM 1 WEIGHT 1", Ok("TEXT NOSTEM")),
+            (hash, of_valkey, Ok("VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC IP")),
             (hash, "VECTOR", Err("its FT.INFO does not describe its vectors")),
             (hash, "GEO", Err("The field type GEO is not supported")),
             (hash, "TEXT NEW", Err("the option NEW is not supported")),

@@ -61,6 +61,8 @@ pub struct Generator {
     feeding: Option<&'static str>,
     /// Whether keys often have different hash tags, also in transactions.
     pub(crate) crosses: bool,
+    /// Whether the cluster may run commands on documents by the rules of release 0.7.
+    pub(crate) meets_0_7: bool,
     heard: Heard,
     /// By name in the grammar: the words that stand for it in turn.
     fixed: BTreeMap<&'static str, Vec<Bytes>>,
@@ -95,6 +97,7 @@ impl Generator {
             feeding: None,
             heard: Heard::default(),
             crosses: false,
+            meets_0_7: false,
             fixed: BTreeMap::new(),
             repeats: None,
         }
@@ -234,6 +237,9 @@ impl Words<'_> {
         if self.chance.chance(1, 12) {
             self.spoil(&mut command, 1 + usize::from(row.spec.name.contains('|')));
         }
+        if self.generator.meets_0_7 && row.spec.docs.group == DOCUMENTS {
+            avoid_revised_rules(&mut command);
+        }
         command
     }
 
@@ -301,6 +307,24 @@ impl Words<'_> {
         let name = pick(self.chance, &["EVAL", "EVAL", "EVALSHA", "FCALL"]);
         let name = format!("{name}{}", if self.chance.chance(1, 6) { "_RO" } else { "" });
         script::wrap(&name, pick(self.chance, &self.generator.bodies), &self.key("generic"), &calls)
+    }
+}
+
+/// Takes from a command on documents what release 0.7 treats otherwise: a `+`, and an index that
+/// may lie before the start of an array. The model has only the current rules.
+fn avoid_revised_rules(command: &mut Command) {
+    for word in &mut command[1..] {
+        let mut kept = Bytes::new();
+        for &byte in &*word {
+            let is_of_index = |start: &[u8]| matches!(start, [] | [.., b'[' | b',' | b' ']);
+            match (byte, &kept[..]) {
+                (b'+', _) => {}
+                (b'0'..=b'9', [start @ .., b'-', b'1']) if is_of_index(start) => {}
+                (b'2'..=b'9', [start @ .., b'-']) if is_of_index(start) => kept.push(b'1'),
+                _ => kept.push(byte),
+            }
+        }
+        *word = kept;
     }
 }
 

@@ -102,6 +102,7 @@ impl Modelled {
         if workload.documents {
             generator.add_documents(admits);
         }
+        generator.meets_0_7 = options.may_have_level_16();
         generator.crosses = workload.crossing > 0;
         generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
         let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));

@@ -218,6 +218,7 @@ impl Observers {
             if options.workload.documents {
                 generator.add_documents(admits);
             }
+            generator.meets_0_7 = options.may_have_level_16();
             generator
         });
         Self { generator, states: PerClient::default(), keys: 0, hot_keys: 0 }

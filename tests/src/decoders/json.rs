@@ -1,6 +1,6 @@
 //! The texts and the paths of JSON documents.
 
-use driftless_json::{Document, Edit, Layout, Path, Steps, compact};
+use driftless_json::{Document, Edit, Layout, Path, Steps, compact, from_cbor};
 use serde_json::Value;
 
 /// Low enough for thousands of runs a second.
@@ -28,6 +28,15 @@ pub fn json(bytes: &[u8]) {
         layout.print(&text, &mut printed);
         assert_eq!(printed.len(), layout.printed_len(&text));
         assert_eq!(canonical(&printed), text);
+    }
+}
+
+/// A document in CBOR. Its text is canonical, and within the limit.
+pub fn cbor(bytes: &[u8]) {
+    const MOST: usize = 4_096;
+    if let Some(text) = from_cbor(bytes, MOST) {
+        assert!(text.len() <= MOST);
+        assert_eq!(canonical(&text), text);
     }
 }
 
@@ -86,6 +95,12 @@ pub(super) fn text_samples() -> Vec<Vec<u8>> {
     let escapes = r#"["\u00e9\ud83d\ude00\/\u0001", "é", true, false]"#;
     let numbers = "[0, -0, 1e-7, 18446744073709551615, 0.1234567890123456789, 1E+300]";
     [DOCUMENT, escapes, numbers, r#"{"k":1,"l":2,"k":3}"#].map(Vec::from).to_vec()
+}
+
+pub(super) fn cbor_samples() -> Vec<Vec<u8>> {
+    let object = b"\xA2\x61a\x83\x01\x38\x63\xF9\x3E\0\x62\n\"\xA1\x60\x82\xF5\xF6";
+    let typed = b"\x83\xD8\x48\x42\x01\xFF\xD8\x55\x44\0\0\0\x3F\xDA\0\x01\0\0\x42\x20\xC0";
+    vec![object.to_vec(), typed.to_vec(), b"\xFB\x3F\xF1\x99\x99\x99\x99\x99\x9A".to_vec()]
 }
 
 pub(super) fn path_samples() -> Vec<Vec<u8>> {

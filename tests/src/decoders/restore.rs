@@ -5,12 +5,20 @@ use std::cell::Cell;
 use driftless_core::command::{self, Applying, Reading};
 use driftless_core::rdb::checksum;
 use driftless_core::resp::{ArgsBuffer, Proto, Reply, Value, decode};
+use driftless_core::ring::Level;
 use driftless_core::store::{Store, Version};
 use driftless_core::{Key, Keyspace};
 
 use super::WALL;
 
 const RECORDED: &str = include_str!("../../../core/src/rdb/recorded.txt");
+
+/// Two hashes with templates, and a document in CBOR behind the attachment of a module.
+const OF_REDIS_8_10: [&[u8]; 3] = [
+    b"\x1F\x01\x02\x01a\x01b\x01x\xC0\x07\x0F\0",
+    b"\x1D\0\x0A\x0A\0\0\0\x01\0\x81a\x02\xFF\x0B\x0B\0\0\0\x02\0\x05\x01\x07\x01\xFF\x0F\0",
+    b"\xF3\x01abcd\x02\x01\0\x07\x81\x45\xE2\x52\x38\xDF\x91\x2C\x04\x05\x03\x82\x01\xF6\0\x0F\0",
+];
 
 /// A value and its version. It gets the right checksum, so that damaged bytes reach the decoder.
 pub fn restore(bytes: &[u8]) {
@@ -34,7 +42,7 @@ fn restores(store: &mut Store, name: &[u8], payload: &[u8]) -> bool {
     let mut bytes = Vec::new();
     let mut op = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"RESTORE", name, b"0", payload]);
-    let spec = command::resolve(&args).expect("it is a command");
+    let spec = command::resolve(&args).expect("it is a command").running(&args, Level::SPOKEN);
     command::encode_bounded(spec, Keyspace(0), &args, 64 << 20, &mut op);
     let steps = usize::MAX;
     let visited = &Cell::new(0);
@@ -72,5 +80,6 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
         .lines()
         .filter_map(|line| line.strip_prefix("payload "))
         .map(without_checksum)
+        .chain(OF_REDIS_8_10.map(Vec::from))
         .collect()
 }

@@ -73,7 +73,7 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
             "unicode",
         ],
     ),
-    ("data", &["inbox", "indexes", "log", "s3", "status", "usage", "value"]),
+    ("data", &["documents", "inbox", "indexes", "log", "s3", "status", "usage", "value"]),
     ("settings", &["settings"]),
     (
         "service",

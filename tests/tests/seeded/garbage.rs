@@ -151,6 +151,11 @@ fn texts_of_documents() {
 }
 
 #[test]
+fn documents_in_cbor() {
+    check("cbor");
+}
+
+#[test]
 fn paths_in_documents() {
     check("json_paths");
 }

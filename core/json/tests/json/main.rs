@@ -1,5 +1,6 @@
 //! Tables that pin the stored format, and properties of random documents.
 
+mod cbor;
 mod properties;
 mod tables;
 

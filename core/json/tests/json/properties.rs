@@ -9,7 +9,7 @@ const SEEDS: u64 = 5_000;
 const NAMES: [&str; 4] = ["a", "b", "c,]", "\"}\\"];
 
 /// A linear congruential generator.
-struct Dice(u64);
+pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
     fn below(&mut self, end: usize) -> usize {
@@ -21,7 +21,7 @@ impl Dice {
         NAMES[self.below(NAMES.len())]
     }
 
-    fn value(&mut self, levels: usize) -> Value {
+    pub(crate) fn value(&mut self, levels: usize) -> Value {
         match self.below(if levels == 0 { 4 } else { 12 }) {
             0 => Value::Null,
             1 => json!(self.below(2) == 0),

@@ -17,7 +17,7 @@ use crate::command::flush::FLUSHALL;
 use crate::command::long::keys_of;
 use crate::command::moments::{may_name_moment, shift_moments};
 use crate::command::operation::items_for;
-use crate::command::restore::{NAME_FOR_MODULES, RESTORE_MODULE, is_of_module};
+use crate::command::restore::{NAME_FOR_MODULES, RESTORE, RESTORE_MODULE, is_of_module};
 use crate::command::run::{Applying, Run, Stop};
 use crate::command::spec::Spec;
 use crate::command::table::resolve;
@@ -26,6 +26,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::message::{put_proto, take_proto};
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::ring::Level;
 use crate::store::{Store, Version};
 use crate::time::WallTime;
 
@@ -89,10 +90,15 @@ impl Action {
     }
 }
 
+/// Set in the action of a call that [`is_of_0_8`](Call::is_of_0_8).
+const OF_0_8: u8 = 128;
+
 /// A call, borrowed from a message or a log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call<'a> {
     pub(super) action: Action,
+    /// Whether its command runs by rules that release 0.7 lacks.
+    pub(super) is_of_0_8: bool,
     pub(super) keyspace: Keyspace,
     pub(super) proto: Proto,
     pub(super) words: &'a [u8],
@@ -102,15 +108,18 @@ pub(super) struct Call<'a> {
 
 impl<'a> Call<'a> {
     pub(super) fn put(&self, bytes: &mut Vec<u8>) {
-        bytes.extend([self.action as u8, self.keyspace.0]);
+        let edition = if self.is_of_0_8 { OF_0_8 } else { 0 };
+        bytes.extend([self.action as u8 | edition, self.keyspace.0]);
         put_proto(bytes, self.proto);
         put_bytes(bytes, self.words);
         put_bytes(bytes, self.copies);
     }
 
     pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
+        let first = reader.u8()?;
         Ok(Self {
-            action: *Action::ALL.get(usize::from(reader.u8()?)).ok_or(Malformed)?,
+            action: *Action::ALL.get(usize::from(first & !OF_0_8)).ok_or(Malformed)?,
+            is_of_0_8: first & OF_0_8 != 0,
             keyspace: take_keyspace(reader)?,
             proto: take_proto(reader)?,
             words: reader.bytes()?,
@@ -133,6 +142,11 @@ impl<'a> Call<'a> {
         let is_of_module = args.get(0) == Some(NAME_FOR_MODULES.as_bytes());
         let of_module = Some(&RESTORE_MODULE).filter(|it| is_of_module && it.accepts(args.len()));
         let spec = resolve(&args).ok().or(of_module).filter(is_allowed).ok_or(Malformed)?;
+        let spec = if self.is_of_0_8 {
+            spec.running(&args, Level::RELEASE_0_8)
+        } else {
+            spec.at(Level::RELEASE_0_7)
+        };
         Ok(Queued { spec, keyspace: self.keyspace, args })
     }
 
@@ -244,8 +258,15 @@ impl Command {
 
     /// The call that runs it as it is.
     pub(super) fn call(&self) -> Call<'_> {
-        let Self { keyspace, proto, ref words, .. } = *self;
-        Call { action: Action::Run, keyspace, proto, words, copies: &[] }
+        let Self { spec, keyspace, proto, ref words } = *self;
+        Call {
+            action: Action::Run,
+            is_of_0_8: spec.is_of_0_8(),
+            keyspace,
+            proto,
+            words,
+            copies: &[],
+        }
     }
 }
 
@@ -311,7 +332,7 @@ impl Runner {
         let skew = may_name_moment(spec, &args).then(|| store.skew()).filter(|skew| *skew != 0);
         if let Some(words) = skew.and_then(|skew| shift_moments(spec, &command.args, skew)) {
             args = places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>());
-            if !is_of_module(spec) {
+            if spec.id != RESTORE {
                 spec = resolve(&args).map_err(|_| Malformed)?;
             }
         }

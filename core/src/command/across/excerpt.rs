@@ -59,7 +59,7 @@ impl Excerpts {
                 let action = Action::Excerpt;
                 let keyspace = Keyspace(0);
                 let proto = Proto::Resp2;
-                let call = Call { action, keyspace, proto, words, copies: &[] };
+                let call = Call { action, is_of_0_8: false, keyspace, proto, words, copies: &[] };
                 asked.insert(id, (keys, rounds.collect(|rounds| rounds.add(id, &call, false))));
             }
         }

@@ -114,7 +114,8 @@ impl Rounds {
             let action = Action::Limit;
             let keyspace = Keyspace(0);
             let proto = Proto::Resp2;
-            Call { action, keyspace, proto, words, copies: &[] }.put(site.calls.tail());
+            Call { action, is_of_0_8: false, keyspace, proto, words, copies: &[] }
+                .put(site.calls.tail());
             site.numbers.push(None);
         }
         self.hold(site.bytes());
@@ -174,7 +175,8 @@ impl Rounds {
     pub(super) fn look(&mut self, action: Action, key: Key<'_>, detail: &[u8]) {
         let keyspace = key.keyspace;
         let words = &encode(&[key.name, detail]);
-        let call = Call { action, keyspace, proto: Proto::Resp2, words, copies: &[] };
+        let call =
+            Call { action, is_of_0_8: false, keyspace, proto: Proto::Resp2, words, copies: &[] };
         self.add(self.terms.partitioning.home_of(key), &call, false);
     }
 

@@ -42,7 +42,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{Queued, may_join};
-use crate::command::{exceeds_level, keyspaces_of, refuses_locked, restoring_modules};
+use crate::command::{exceeds_level, keyspaces_of, refuses_locked};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
@@ -331,7 +331,7 @@ impl Caller {
         let is_known = |spec: &Spec| !exceeds_level(spec, args, self.envelope.level);
         let level = self.envelope.level;
         match resolve(args) {
-            Ok(spec) if is_known(spec) => Ok(restoring_modules(spec.at(level), args, level)),
+            Ok(spec) if is_known(spec) => Ok(spec.running(args, level)),
             Err(Unresolved::Arity(spec)) if is_known(spec) => Err(ARITY),
             Ok(_) | Err(_) => Err(UNKNOWN),
         }

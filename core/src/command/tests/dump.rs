@@ -10,6 +10,7 @@ use crate::command::{Applying, Reading, encode_bounded, read, resolve};
 use crate::ids::{Key, Keyspace, NodeId};
 use crate::rdb::checksum;
 use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
+use crate::ring::Level;
 use crate::store::{Offset, Version};
 use crate::time::WallTime;
 
@@ -77,15 +78,50 @@ fn a_damaged_payload_changes_nothing() {
             assert_eq!(restore(&mut leader, &flipped), WRONG_FOOTER);
         }
         assert_eq!(restore(&mut leader, &sealed(&[value, b"x"].concat(), version)), BAD_DATA);
-        assert_eq!(restore(&mut leader, &sealed(value, 15)), WRONG_FOOTER);
     }
-    // An empty list, a member and a field that come twice, and an array of Redis 8.8.
-    let values: [&[u8]; 4] =
-        [b"\x01\0", b"\x02\x02\x01a\x01a", b"\x04\x02\x01a\0\x01a\0", b"\x1C\x01\0\0\x03\x01a"];
+    // An empty list, a member and a field that come twice, and templates without a name, with one
+    // name twice, and with a huge count.
+    let values: [&[u8]; 6] = [
+        b"\x01\0",
+        b"\x02\x02\x01a\x01a",
+        b"\x04\x02\x01a\0\x01a\0",
+        b"\x1F\x01\0",
+        b"\x1F\x01\x02\x01a\x01a\0\0",
+        b"\x1F\x01\x81\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x01a",
+    ];
     for value in values {
         assert_eq!(restore(&mut leader, &sealed(value, 14)), BAD_DATA);
     }
+    let array = sealed(b"\x1C\x01\0\0\x03\x01a", 14);
+    assert_eq!(restore(&mut leader, &array), "-ERR Bad data format: Driftless has no such type");
     assert_eq!(leader.store.digest(), digest);
+}
+
+#[test]
+fn payloads_of_redis_8_10_are_restored_but_fail_in_earlier_logs() {
+    let names: &[u8] = b"\0\x0D\x0D\0\0\0\x02\0\x81a\x02\x81b\x02\xFF";
+    let values: &[u8] = b"\x0E\x0E\0\0\0\x03\0\x05\x01\x81x\x02\x07\x01\xFF";
+    let counted: &[u8] = b"\x01\x02\x01a\x01b";
+    let hash = "HGETALL k -> *4 $1 a $1 x $1 b $1 7";
+    let document = b"\x07\x81\x45\xE2\x52\x38\xDF\x91\x2C\x04\x05\x03\x82\x01\xF6\0";
+    for (payload, story) in [
+        (sealed(b"\0\x01a", 15), "GET k -> $1 a"),
+        (sealed(b"\xF3\x01abcd\x05\x01m\0\0\x01a", 14), "GET k -> $1 a"),
+        (b"\0\x01a\x0F\0\0\0\0\0\0\0\0\0".to_vec(), "GET k -> $1 a"),
+        (sealed(&[b"\x1D", names, values].concat(), 15), hash),
+        (sealed(&[b"\x1D", counted, values].concat(), 14), hash),
+        (sealed(&[b"\x1F", names, b"\x01x\xC0\x07"].concat(), 15), hash),
+        (sealed(&[b"\x1F", counted, b"\x01x\x017"].concat(), 15), hash),
+        (sealed(document, 14), "JSON.GET k -> $8 [1,null]"),
+    ] {
+        for mut leader in [Leader::new(), Leader::with_long_commands()] {
+            assert_eq!(restore(&mut leader, &payload), "+OK", "{payload:?}");
+            check_in(&mut leader, story);
+        }
+        let mut earlier = Leader { level: Level::RELEASE_0_7, ..Leader::new() };
+        assert!(restore(&mut earlier, &payload).starts_with("-ERR "), "{payload:?}");
+    }
+    assert_eq!(restore(&mut Leader::new(), b"\0\x01a\x0E\0\0\0\0\0\0\0\0\0"), WRONG_FOOTER);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::command::Collected;
+use crate::command::transaction::EXEC;
 
 #[test]
 fn set_finds_a_place_or_changes_nothing() {
@@ -73,7 +74,7 @@ fn arrays() {
          JSON.ARRTRIM d $[*] -2 9223372036854775807 -> *3 :2 :2 $-1
          JSON.ARRPOP d $[0,0] -9 -> *2 $1 2 $1 2
          JSON.ARRLEN d $[*] -> *3 :1 :2 $-1
-         JSON.ARRTRIM d [1] 0 -3 -> :0
+         JSON.ARRTRIM d [1] 1 0 -> :0
          JSON.ARRPOP d [1] -> $-1
          JSON.ARRPOP d . 9 -> $1 0
          JSON.GET d -> $8 [[3],[]]
@@ -81,6 +82,50 @@ fn arrays() {
          JSON.GET d -> $11 [[3,4],[4]]
          JSON.ARRPOP e -> -ERR could not perform this operation on a key that doesn't exist"#,
     );
+}
+
+#[test]
+fn paths_and_trims_are_those_of_redis_but_earlier_logs_replay_as_they_ran() {
+    let start = r#"JSON.SET d $ {"c++":1,"log":[1,2,3],"none":[]} -> +OK"#;
+    check_story(&format!(
+        "{start}
+         JSON.SET d $.c++ 2 -> +OK
+         JSON.GET d $.log[-5] -> $3 [1]
+         JSON.DEL d $.none[-5] -> :0
+         JSON.DEL d $.log[-5] -> :1
+         JSON.ARRTRIM d $.log 0 -4 -> *1 :1
+         JSON.ARRTRIM d $.none 0 -4 -> *1 :0
+         JSON.GET d log -> $3 [2]"
+    ));
+    let story = format!(
+        "{start}
+         JSON.SET d $.c++ 2 -> -ERR invalid path at offset 3: expected '.' or '['
+         JSON.GET d $.log[-5] -> $2 []
+         JSON.DEL d $.log[-5] -> :0
+         JSON.ARRTRIM d $.log 0 -4 -> *1 :0"
+    );
+    check_in(&mut Leader { level: Level::RELEASE_0_7, ..Leader::new() }, &story);
+}
+
+#[test]
+fn a_transaction_keeps_the_edition_of_its_commands() {
+    for (level, expected) in [(Level::RELEASE_0_7, "*1 :0"), (Level::RELEASE_0_8, "*1 :1")] {
+        let mut leader = Leader::new();
+        leader.line("JSON.SET d $ [1,2]");
+        let mut buffer = ArgsBuffer::default();
+        let mut bytes = Vec::new();
+        let args = buffer.compose(&mut bytes, &words_of("JSON.DEL d $[-5]"));
+        let exec = Collected::of(Keyspace(0), &args, level).finish();
+        let words: Vec<_> = buffer.decode(&exec).expect("it is whole").iter().collect();
+        let mut op = Vec::new();
+        let mut places = ArgsBuffer::default();
+        encode(EXEC.spec(), Keyspace(0), &places.compose(&mut bytes, &words), &mut op);
+        let visited = &Cell::new(0);
+        let applying =
+            Applying { now: WallTime(1000), version: Version(9), steps: usize::MAX, visited };
+        let reply = carry_out(&op, applying, &mut leader.store);
+        assert_eq!(String::from_utf8_lossy(&reply).trim_end().replace("\r\n", " "), expected);
+    }
 }
 
 #[test]

@@ -39,6 +39,7 @@ use crate::command::{
 };
 use crate::ids::Keyspace;
 use crate::resp::{ArgsBuffer, Proto, Reply};
+use crate::ring::Level;
 use crate::store::{Store, Version};
 use crate::time::WallTime;
 
@@ -59,6 +60,7 @@ struct Leader {
     found: Cell<Found>,
     /// The most items that a command may visit without becoming a [`LongCommand`].
     steps: usize,
+    level: Level,
 }
 
 /// Applies an operation, also one that takes long. Returns the reply.
@@ -91,6 +93,7 @@ impl Leader {
             op: Vec::new(),
             found: Cell::default(),
             steps: usize::MAX,
+            level: Level::SPOKEN,
         }
     }
 
@@ -118,6 +121,7 @@ impl Leader {
         let mut out = Vec::new();
         let args = buffer.compose(&mut bytes, parts);
         let spec = resolve(&args).unwrap_or_else(|_| panic!("{parts:?} is no command"));
+        let spec = spec.running(&args, self.level);
         assert!(spec.accepts(args.len()), "{parts:?} has not the number of arguments it needs");
         let mut reply = Reply::new(&mut out, Proto::Resp2);
         if let Run::Write(_) = spec.run {

@@ -36,7 +36,12 @@ pub struct ModuleType {
     pub normalize: fn(&[u8], &mut Vec<u8>) -> Result<(), Malformed>,
     /// The same, in a form that all copies of a value share, whichever server has kept them.
     pub comparable: Comparable,
+    /// The encoding that later releases of the module write, also as one string, and its decoder.
+    later: (u16, Decode),
 }
+
+/// Turns the string of an encoding into the text that the store has.
+pub type Decode = fn(&[u8]) -> Result<Vec<u8>, Malformed>;
 
 /// Takes a text, the buffer for its form, and the receiver of the numbers that the form leaves out
 /// because their last digit may differ between servers.
@@ -51,6 +56,13 @@ impl ModuleType {
     /// The row that reads an encoding.
     pub fn of_id(id: ModuleId) -> Option<&'static Self> {
         MODULE_TYPES.iter().find(|row| row.id == id)
+    }
+
+    /// The row and the decoder of an encoding that is not the text itself.
+    pub fn decoder_of(id: ModuleId) -> Option<(&'static Self, Decode)> {
+        let row = Self::of_name_in(id)?;
+        let (encoding, decode) = row.later;
+        (encoding == id.encoding()).then_some((row, decode))
     }
 
     /// The row of the type that an id names, even if it cannot read that encoding.

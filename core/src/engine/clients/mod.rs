@@ -384,7 +384,7 @@ impl Clients {
                 }
             }
             _ if across::crosses(asked, context) => {
-                let alone = Collected::of(asked.keyspace, &asked.args);
+                let alone = Collected::of(asked.keyspace, &asked.args, context.ring.level());
                 self.parked.submitter.submit(asked, alone, context);
             }
             _ if spanning::spans(asked, context) => {

@@ -68,7 +68,7 @@ impl Clients {
         {
             return connection(ticket, context).fail_transaction();
         }
-        let spec = command::restoring_modules(spec, args, context.ring.level());
+        let spec = spec.running(args, context.ring.level());
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
         let before = transaction.memory();

@@ -567,6 +567,6 @@ pub(in crate::replica) fn encode_write(
     op: &mut Vec<u8>,
     context: &Context<'_>,
 ) {
-    let spec = command::restoring_modules(spec, args, context.ring.level());
+    let spec = spec.running(args, context.ring.level());
     command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
 }

@@ -53,7 +53,8 @@ pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
     let begun = Instant::now();
     let is_node = connection.info("server").is_ok_and(|it| it.contains_key("driftless_version"));
     let request_bytes = is_node.then(|| replay::request_limit(&mut connection).ok()).flatten();
-    let admission = Admission::new(cli.keyspace, request_bytes);
+    let mut admission = Admission::new(cli.keyspace, request_bytes);
+    admission.skips = indexes::skips(cli);
     let input =
         match keeping_alive(&mut connection, || open_and_check(cli, path, admission.clone())) {
             Ok(input) => input,
@@ -281,9 +282,6 @@ fn lost_of(cli: &Cli, contents: &Contents, indexes: usize) -> Vec<String> {
     }
     if !cli.keys_only && indexes > 0 {
         losses.push(format!("Search indexes that were left out: {indexes}."));
-    }
-    if !cli.keys_only && contents.has_unnamed_indexes() {
-        losses.push("Search indexes with unreadable names were left out.".to_owned());
     }
     losses
 }

@@ -58,6 +58,18 @@ pub(super) struct Checkpoint {
     pub(super) uncopied: BTreeMap<usize, BTreeSet<String>>,
     #[serde(default)]
     pub(super) lost_indexes: LostIndexes,
+    /// By shard, the keys that wait for a copy.
+    #[serde(default)]
+    pub(super) stale: BTreeMap<usize, StaleKeys>,
+}
+
+/// Keys that lack writes of the stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StaleKeys {
+    /// The offset up to which the target lacks no write.
+    pub(super) since: u64,
+    /// Each with its keyspace. `None` if they are too many, so that a restart needs a snapshot.
+    pub(super) names: Option<Vec<(u64, Vec<u8>)>>,
 }
 
 /// The search indexes of the source that the follower could not create.
@@ -65,8 +77,6 @@ pub(super) struct Checkpoint {
 pub(super) struct LostIndexes {
     /// Their names, as messages show them.
     pub(super) names: BTreeSet<String>,
-    /// Whether the source may have further ones, which it has not named.
-    pub(super) has_unnamed: bool,
 }
 
 /// Commands of the stream that have failed, as they would on a replica of Redis.
@@ -124,6 +134,11 @@ impl Checkpoint {
         self.shards.get(shard)?.1.as_ref()
     }
 
+    /// The position from which another process can go on.
+    pub(super) fn resumable(&self, shard: usize) -> Option<&Position> {
+        self.position(shard).filter(|_| self.stale.get(&shard).is_none_or(|it| it.names.is_some()))
+    }
+
     pub(super) fn check_shards(&self, source: &Source) -> Result<(), String> {
         let is_same =
             self.shards.iter().map(|it| &it.0).eq(source.shards.iter().map(|it| &it.slots));
@@ -164,6 +179,7 @@ impl Checkpoint {
                 }
                 let (id, end) = head.take().map_or_else(|| shard.head(), Ok)?;
                 let offset = now.position(at).filter(|it| it.id == id).map(|it| it.offset);
+                let offset = offset.map(|it| now.stale.get(&at).map_or(it, |stale| stale.since));
                 if offset >= Some(end) {
                     break;
                 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use driftless::indexes::{Index, UNNAMED, shown};
 use driftless_core::ids::KEYSPACES;
 
 use super::checkpoint::{Checkpoint, KEY, is_temporary};
@@ -14,7 +15,7 @@ use super::contents::{databases, libraries};
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
-use crate::app::indexes::{self, Listing, named};
+use crate::app::indexes::{self, Listing, Skips, named};
 use crate::app::naming::ClusterFlags;
 use crate::app::reader::Reader;
 use crate::app::reader::digest::{self, Found, difference};
@@ -39,6 +40,8 @@ pub(crate) struct Compare {
     #[command(flatten)]
     flags: SourceFlags,
     #[command(flatten)]
+    skips: Skips,
+    #[command(flatten)]
     target: ClusterFlags,
 }
 
@@ -57,6 +60,7 @@ pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
     let is_postponed = checkpoint.is_some_and(|it| !it.is_complete && !it.is_scan);
     let mut comparison = Comparison {
         source: &source,
+        skips: &wanted.skips,
         target: Side::new("the target", connection, is_postponed).map_err(at_target)?,
         is_following,
         progress: Progress::new("comparing", Unit::Keys, "the servers"),
@@ -80,6 +84,7 @@ pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
 
 struct Comparison<'a> {
     source: &'a Source,
+    skips: &'a Skips,
     target: Side,
     is_following: bool,
     progress: Progress,
@@ -114,33 +119,42 @@ impl Comparison<'_> {
     fn indexes(&mut self) -> io::Result<()> {
         let mut wanted = Listing::Absent;
         for at in 0..self.source.shards.len() {
-            wanted = wanted.plus(indexes::list(&mut self.open(at)?.connection)?);
+            wanted = wanted.plus(indexes::list_of_source(&mut self.open(at)?.connection)?);
         }
-        let (wanted, found) = match (wanted, indexes::list(&mut self.target.connection)?) {
-            (Listing::Absent, _) => return Ok(()),
-            (Listing::Forbidden(why), _) | (_, Listing::Forbidden(why)) => {
-                self.progress.say(&format!("Warning: search indexes are not compared: {why}"));
+        let Listing::Shown(wanted) = wanted else { return Ok(()) };
+        let found = match indexes::list(&mut self.target.connection)? {
+            Listing::Forbidden(_) if wanted.is_empty() => return Ok(()),
+            Listing::Forbidden(why) => {
+                self.note_uncompared(&Index::unnamed(&why));
                 return Ok(());
             }
-            (Listing::Shown(wanted), found) => (wanted, found.into_known()),
+            found => found.into_known(),
         };
         for index in &wanted {
             let title = index.title();
-            let Some(copy) = named(&found, &index.name) else {
-                let why = index.definition.as_ref().err().map(|why| format!(" ({why})"));
-                self.note(&format!("{title}: the target lacks it{}", why.unwrap_or_default()));
-                continue;
-            };
-            if let Err(why) = index.definition.as_ref().and(copy.definition.as_ref()) {
-                self.progress.say(&format!("Warning: {title} is not compared: {why}"));
-            } else if !copy.is_like(index) {
-                self.note(&format!("{title}: the definitions differ"));
+            match named(&found, &index.name) {
+                _ if index.definition.is_err() => self.note_uncompared(index),
+                None if self.skips.has(&shown(&index.name)) => (),
+                None => self.note(&format!("{title}: the target lacks it")),
+                Some(copy) if copy.definition.is_err() => self.note_uncompared(copy),
+                Some(copy) if copy.is_like(index) => (),
+                Some(_) => self.note(&format!("{title}: the definitions differ")),
             }
         }
-        for index in found.iter().filter(|index| named(&wanted, &index.name).is_none()) {
-            self.note(&format!("{}: {}", index.title(), digest::ONLY_TARGET));
+        if named(&wanted, UNNAMED.as_bytes()).is_none() {
+            for index in found.iter().filter(|index| named(&wanted, &index.name).is_none()) {
+                self.note(&format!("{}: {}", index.title(), digest::ONLY_TARGET));
+            }
         }
         Ok(())
+    }
+
+    /// An index that cannot be read in full is a difference, unless the operator does without it.
+    fn note_uncompared(&mut self, index: &Index) {
+        match self.skips.check(std::slice::from_ref(index)) {
+            Ok(()) => self.progress.say(&format!("Warning: skips {}", index.title())),
+            Err(error) => self.note(&error.to_string()),
+        }
     }
 
     fn open(&self, at: usize) -> io::Result<Side> {

@@ -1,7 +1,7 @@
 //! `driftless follow`: copies the keys of the source to the target, and keeps applying its writes.
 //!
 //! **Invariant: the target holds the snapshot of each shard and its stream up to the checkpoint,
-//! every write once.**
+//! every write once. The exception is the [`stale`] keys, which the checkpoint lists.**
 //!
 //! 1. Keys change only in a transaction that also sets the checkpoint, and that watches the
 //!    checkpoint it builds on. Of all transactions that build on one checkpoint, at most one is
@@ -28,6 +28,7 @@ mod nodes;
 mod receiver;
 mod scan;
 mod spool;
+mod stale;
 mod start;
 mod target;
 mod write;
@@ -43,6 +44,7 @@ use super::shard::Shard;
 use super::source::{Source, SourceFlags};
 use crate::app::Failure;
 use crate::app::export::INCOMPLETE;
+use crate::app::indexes::Skips;
 use crate::app::naming::ClusterFlags;
 use marker::Marker;
 use start::Start;
@@ -86,6 +88,8 @@ pub(crate) struct Follow {
     #[command(flatten)]
     flags: SourceFlags,
     #[command(flatten)]
+    skips: Skips,
+    #[command(flatten)]
     target: ClusterFlags,
 }
 
@@ -107,7 +111,7 @@ pub(crate) fn run(wanted: &Follow) -> Result<(), Failure> {
     }
     let source =
         wanted.source.as_ref().map(|it| Source::discover(it, &wanted.flags)).transpose()?;
-    let target = &mut Target::open(&server)?;
+    let target = &mut Target::open(&server, wanted.skips.clone())?;
     let Some(source) = source.as_ref().filter(|_| !wanted.finish) else {
         if !finish::run(target, source.as_ref())? {
             std::process::exit(INCOMPLETE.into());

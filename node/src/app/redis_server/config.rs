@@ -87,7 +87,11 @@ impl Config {
     /// The values for CONFIG GET that no setting of the node has.
     pub(super) fn shown(&self) -> Vec<(&'static str, String)> {
         let value = |(name, row): (&'static str, &Row)| match row.usage {
-            _ if NOT_SHOWN.contains(&name) || matches!(name, "user" | "loadmodule") => None,
+            _ if NOT_SHOWN.contains(&name)
+                || matches!(name, "user" | "loadmodule" | "skip-index") =>
+            {
+                None
+            }
             Use::Own(_) => Some((name, self.text(name).to_owned())),
             Use::Idle(_) if name.ends_with('*') => None,
             Use::Idle(_) => Some((name, self.given(name)?.to_owned())),
@@ -144,6 +148,7 @@ impl Config {
                 value = value.replace(MISSING_EVENTS, "");
             }
             "save" => value = self.with_earlier_rules(&value)?,
+            "skip-index" => value.extend(self.given(name).map(|earlier| format!(",{earlier}"))),
             "dbfilename" if value.is_empty() => (),
             "dbfilename" | "appendfilename" | "appenddirname" if !is_file_name(&value) => {
                 return Err("it takes the name of a file, and no path".to_owned());

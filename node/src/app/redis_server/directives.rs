@@ -114,6 +114,8 @@ static ROWS: &[Row] = &[
     row("notify-keyspace-events", Text, Own("")),
     row("databases", Number(1, i32::MAX as i64), Own("16")),
     row("loadmodule", Words, Own("")),
+    // Only Driftless has this one.
+    row("skip-index", Text, Own("")),
     // Settings of the node.
     row("maxmemory", Bytes, Setting("maxmemory")),
     row("maxmemory-policy", Choice(POLICIES), Setting("maxmemory-policy")),

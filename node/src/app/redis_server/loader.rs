@@ -1,6 +1,6 @@
 //! Loads the files of Redis into a new node, before any client is admitted. All that the
 //! [first pass](first_pass) has left is sent as commands. The first command that fails ends the
-//! load, unless it creates a search index.
+//! load, unless it creates a search index that the line skips.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -67,7 +67,7 @@ impl Load {
             let limits = lift_limits(config, node.derived_maxmemory(), &mut connection)?;
             let contents = match taken.all.take() {
                 Some(contents) => contents,
-                None => send(input, taken, &mut connection, node)?,
+                None => send(input, taken, config, &mut connection, node)?,
             };
             check(&contents, config)?;
             restore_limits(&limits, &mut connection)
@@ -142,11 +142,14 @@ fn restore_limits(&Limits { bytes, policy }: &Limits<'_>, node: &mut Connection)
 fn send(
     mut input: Input,
     taken: Taken,
+    config: &Config,
     connection: &mut Connection,
     node: &dyn Running,
 ) -> io::Result<Contents> {
     let mut admission = Admission::new(0, Some(replay::request_limit(connection)?));
     admission.postponed = taken.postponed;
+    let skipped = config.optional("skip-index").into_iter().flat_map(|names| names.split(','));
+    admission.skips.names = skipped.map(str::to_owned).collect();
     let large = LargeKeys::new(0);
     let mut loader =
         Loader { connection, admission, large, taken, values: 0, batch: Vec::new(), bytes: 0 };
@@ -221,6 +224,10 @@ impl Target for Loader<'_> {
         if self.taken.has(self.values - 1) { Wanted::Nothing } else { Wanted::Commands }
     }
 
+    fn check_indexes(&mut self, indexes: &[Index]) -> io::Result<()> {
+        self.admission.check_indexes(indexes)
+    }
+
     fn indexes(&mut self, _: Place, all: &[Index]) -> io::Result<()> {
         self.flush()?;
         for index in all {
@@ -228,7 +235,7 @@ impl Target for Loader<'_> {
             if is_transient(&error) {
                 return Err(io::Error::other(format!("{}: {error}", index.title())));
             }
-            // Another start would get the same refusal, and the keys are usable without the index.
+            self.check_indexes(&[Index::left_out(&index.name, &error.to_string())])?;
             tracing::warn!("leaves out {}: {error}", index.title());
         }
         Ok(())

@@ -2,14 +2,12 @@
 
 use std::io;
 
-use driftless_core::rdb::ModuleId;
-
-use super::{Place, Reading, search_record};
+use super::{Place, Reading};
 use crate::backup::invalid;
-use crate::indexes::{Change, Index, UNNAMED};
+use crate::indexes::{Change, ELSEWHERE, Index};
 
 /// No server has more. It bounds the work that a file can cause.
-const MOST_INDEXES: usize = 4_096;
+pub(super) const MOST_INDEXES: usize = 4_096;
 
 #[derive(Debug, Default)]
 pub(super) struct Indexes {
@@ -31,22 +29,6 @@ impl Indexes {
         Ok(())
     }
 
-    /// Takes the record of the search module, or `None` if that is too large. Returns a warning
-    /// about the indexes that it cannot name.
-    pub(super) fn add_record(
-        &mut self,
-        place: Place,
-        id: ModuleId,
-        fields: Option<&[u8]>,
-    ) -> io::Result<Option<String>> {
-        let Some(record) = fields.and_then(|fields| search_record::read(id, fields)) else {
-            return Ok(Some(format!("{UNNAMED}: their number is unknown")));
-        };
-        record.indexes.into_iter().try_for_each(|index| self.add(place, index))?;
-        let count = record.unnamed;
-        Ok((count > 0).then(|| format!("{UNNAMED}: {count}")))
-    }
-
     /// As in Redis, a flush of database 0 drops the indexes.
     fn watch(&mut self, words: &[&[u8]]) {
         let is = |name: &str| words[0].eq_ignore_ascii_case(name.as_bytes());
@@ -59,15 +41,27 @@ impl Indexes {
 }
 
 impl Reading<'_> {
+    /// Takes the indexes in the record of a search module.
+    pub(super) fn add_record(&mut self, place: Place, indexes: Vec<Index>) -> io::Result<()> {
+        // A later command of an AOF may drop them.
+        if !self.is_aof {
+            self.tell(|target| target.check_indexes(&indexes))?;
+        }
+        indexes.into_iter().try_for_each(|index| self.indexes.add(place, index))
+    }
+
     /// Passes a command of an AOF on, unless it concerns only indexes.
     pub(super) fn replay(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
         let indexes = &mut self.indexes;
         match Change::of(words) {
             None => {
                 indexes.watch(words);
-                return self.tell(|target| target.command(place, words));
+                return self.replay_write(place, words);
             }
-            Some(Change::Create(index)) => indexes.add(place, index)?,
+            Some(Change::Create(index)) if indexes.is_elsewhere => {
+                indexes.add(place, Index::left_out(&index.name, ELSEWHERE))?;
+            }
+            Some(Change::Create(index) | Change::Spoil(index)) => indexes.add(place, index)?,
             Some(Change::Extend { name, fields }) => {
                 if let Some(index) = indexes.all.iter_mut().find(|it| it.name == name) {
                     *index = index.with_fields(&fields);
@@ -90,6 +84,7 @@ impl Reading<'_> {
         let Indexes { all, place, .. } = std::mem::take(&mut self.indexes);
         let Some(place) = place.filter(|_| !all.is_empty()) else { return Ok(()) };
         self.contents.warnings.extend(all.iter().filter_map(Index::warning));
+        self.tell(|target| target.check_indexes(&all))?;
         self.tell(|target| target.indexes(place, &all))
     }
 }

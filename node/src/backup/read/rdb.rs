@@ -1,20 +1,22 @@
 //! Reading an RDB file: a magic word with a version, records, an end, and a checksum.
 //!
-//! One element, compressed string or document is in memory at a time. A large stream passes through
-//! a spool.
+//! A file is judged by its records, whatever its version is. One element, compressed string,
+//! document or hash with a template is in memory at a time. A large stream passes through a spool.
 
 use std::io::{self, Read};
 
-use driftless_core::command::types::ModuleType;
-use driftless_core::rdb::{Form, MODULE, ModuleId, Piece, Sink as _, Version, put_payload};
+use driftless_core::command::types::{Decode, ModuleType};
+use driftless_core::rdb::{
+    Form, MODULE, ModuleId, Piece, Sink as _, Version, put_module_payload, put_payload,
+};
 
-use super::{Place, Reading, Wanted, commands, search_record};
+use super::templates::{self, Templates, form_of_reference};
+use super::{Place, Reading, Wanted, commands, documents, search_record};
 use crate::backup::frame::Framer;
 use crate::backup::marks::{Note, OWNER, opcode};
-use crate::backup::script::{
-    Body, Fault, PART_BYTES, Script, Survey, decode, is_stream, module_text,
-};
+use crate::backup::script::{Fault, PART_BYTES, Script, Survey, decode, is_stream, module_text};
 use crate::backup::{invalid, resembles};
+use crate::indexes::shown;
 
 /// The bytes with which all known versions begin.
 pub(super) const MAGICS: [&[u8]; 2] = [b"REDIS00", b"VALKEY0"];
@@ -24,6 +26,8 @@ const SUMMED: Version = Version(5);
 
 /// A type of values that has no commands here.
 const ARRAY: u8 = 28;
+/// Records that are no keys count down from 255, and types count up from 0.
+const FIRST_OPCODE: u8 = 0xE0;
 
 /// A check decodes single values up to this size, and leaves larger ones to the checksum. So
 /// a length that lies takes no more memory than this.
@@ -47,8 +51,9 @@ pub(super) fn begins(head: &[u8]) -> bool {
 pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
     let most = if reading.is_check { CHECKED_BYTES } else { usize::MAX };
     let framer = Framer::new(file);
-    let version = Version::REDIS;
-    let mut rdb = Rdb { reading, framer, version, most, start: 0, key: None, keys: 0 };
+    let templates = Templates::default();
+    let mut rdb =
+        Rdb { reading, framer, version: OLDEST, templates, most, start: 0, key: None, keys: 0 };
     if let Err(fault) = rdb.records() {
         return Err(rdb.explain(fault));
     }
@@ -70,6 +75,7 @@ struct Rdb<'r, 't, 'f> {
     reading: &'r mut Reading<'t>,
     framer: Framer<'f>,
     version: Version,
+    templates: Templates,
     /// The most bytes that are decoded at once.
     most: usize,
     /// The offset of the current record, and its key.
@@ -106,7 +112,10 @@ impl Rdb<'_, '_, '_> {
                 opcode::RESIZE_DB => self.framer.lengths(2)?,
                 opcode::SLOT_INFO => self.framer.lengths(3)?,
                 opcode::MODULE_AUX => self.module_record(place)?,
-                opcode::KEY_META if self.version == Version::VALKEY => {
+                opcode::TEMPLATE if !self.version.is_of_valkey() => {
+                    self.templates.add(&mut self.framer, self.most)?;
+                }
+                opcode::KEY_META if self.version.is_of_valkey() => {
                     let problem = "Valkey was importing slots: save the file again when it is done";
                     return Err(invalid(format!("{place}: {problem}")).into());
                 }
@@ -130,6 +139,9 @@ impl Rdb<'_, '_, '_> {
                 let seconds = str::from_utf8(&value).ok().and_then(|it| it.parse::<u64>().ok());
                 self.reading.contents.taken_at_ms = seconds.and_then(|it| it.checked_mul(1_000));
             }
+            (b"redis-ver", _) => {
+                self.reading.deletes_empty_documents = documents::deletes_empty_documents(&value);
+            }
             (OWNER, _) => {
                 Note::parse(&value).map_or(Ok(()), |note| self.reading.note(place, note))?;
             }
@@ -140,39 +152,37 @@ impl Rdb<'_, '_, '_> {
 
     fn module_record(&mut self, place: Place) -> Result<(), Fault> {
         let id = ModuleId::of_number(self.framer.length()?);
-        self.framer.begin(&[], CHECKED_BYTES);
-        self.framer.module_data()?;
-        let fields = self.framer.end();
-        let name = id.name();
-        if name != search_record::MODULE {
-            return Ok(self.reading.skip(place, format!("records of the module {name}"))?);
+        if let Some(indexes) = search_record::read(id, &mut self.framer)? {
+            return Ok(self.reading.add_record(place, indexes)?);
         }
-        let warning = self.reading.indexes.add_record(place, id, fields)?;
-        self.reading.contents.warnings.extend(warning);
-        Ok(self.reading.bound(place)?)
+        self.framer.module_data()?;
+        Ok(self.reading.skip(place, format!("records of the module {}", id.name()))?)
     }
 
     fn key(&mut self, byte: u8, expires_at: Option<u64>) -> Result<(), Fault> {
         let place = Place::Byte(self.start);
-        let form = Form::of(byte, self.version);
-        let is_array = byte == ARRAY && self.version != Version::VALKEY;
+        let is_of_redis = !self.version.is_of_valkey();
+        let referring = form_of_reference(byte).filter(|_| is_of_redis);
+        let form = Form::of(byte, self.version).or(referring);
+        let is_array = byte == ARRAY && is_of_redis;
         if form.is_none() && byte != MODULE && !is_array {
-            let problem = format!("the RDB file is damaged, or has the unknown type {byte}");
-            return Err(invalid(format!("{place}: {problem}")).into());
+            return Err(self.unknown(byte).into());
         }
         let key = self.string()?;
         self.key = Some(key[..key.len().min(SHOWN_BYTES)].to_vec());
         let kind = match form {
             Some(form) => {
                 self.keys += 1;
-                return self.value(&key, form, expires_at);
+                return self.value(&key, form, referring.is_some(), expires_at);
             }
             None if is_array => self.framer.sparse_array().map(|()| "arrays".to_owned())?,
             None => {
                 let id = ModuleId::of_number(self.framer.length()?);
-                if let Some(row) = ModuleType::of_id(id) {
+                let later = ModuleType::decoder_of(id).map(|(row, decode)| (row, Some(decode)));
+                if let Some((row, decode)) = ModuleType::of_id(id).map(|row| (row, None)).or(later)
+                {
                     self.keys += 1;
-                    return self.module_value(&key, row, expires_at);
+                    return self.module_value(&key, row, decode, expires_at);
                 }
                 self.framer.module_data()?;
                 self.kind_of_unreadable(id)
@@ -186,20 +196,41 @@ impl Rdb<'_, '_, '_> {
         )?)
     }
 
-    fn value(&mut self, key: &[u8], form: Form, expires_at: Option<u64>) -> Result<(), Fault> {
+    /// The error for the first byte of a record. Nothing tells where an unknown one ends.
+    fn unknown(&mut self, byte: u8) -> io::Error {
+        let what = if byte >= FIRST_OPCODE {
+            format!("record {byte}")
+        } else {
+            let key = self.framer.owned_string(SHOWN_BYTES).ok().filter(|key| !key.is_empty());
+            let key = key.map(|key| format!(", in the key \"{}\"", shown(&key)));
+            format!("type {byte}{}", key.unwrap_or_default())
+        };
+        let place = Place::Byte(self.start);
+        invalid(format!("{place}: the RDB file is damaged, or has the unknown {what}"))
+    }
+
+    /// `refers`: whether it has the id of a template in place of the names.
+    fn value(
+        &mut self,
+        key: &[u8],
+        form: Form,
+        refers: bool,
+        expires_at: Option<u64>,
+    ) -> Result<(), Fault> {
         let framer = &mut self.framer;
+        let templates = refers.then_some(&self.templates);
         let most = self.most;
         let place = Place::Byte(self.start);
         let mut check = |body: &[u8]| decode(form, body, &mut Survey(|_: Piece<'_>| ()));
         let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
-            return bodies(framer, form, most, &mut check);
+            return bodies(framer, form, templates, most, &mut check);
         };
         match target.wants(key, form, expires_at) {
             Wanted::Commands => (),
-            Wanted::Nothing => return bodies(framer, form, 0, &mut |_| Ok(())),
+            Wanted::Nothing => return bodies(framer, form, templates, 0, &mut |_| Ok(())),
             Wanted::Bodies => {
                 let most = if form == Form::String { PART_BYTES } else { most };
-                bodies(framer, form, most, &mut |body| Ok(target.body(form, body)?))?;
+                bodies(framer, form, templates, most, &mut |body| Ok(target.body(form, body)?))?;
                 target.end_value();
                 return Ok(());
             }
@@ -213,7 +244,7 @@ impl Rdb<'_, '_, '_> {
             return script.finish();
         }
         if !is_stream(form) {
-            bodies(framer, form, most, &mut |body| script.add(form, body))?;
+            bodies(framer, form, templates, most, &mut |body| script.add(form, body))?;
             return script.finish();
         }
         let spool = framer.spool(form)?;
@@ -235,30 +266,36 @@ impl Rdb<'_, '_, '_> {
         &mut self,
         key: &[u8],
         row: &'static ModuleType,
+        decode: Option<Decode>,
         expires_at: Option<u64>,
     ) -> Result<(), Fault> {
         let place = Place::Byte(self.start);
         self.framer.begin(&[], self.most);
         self.framer.module_data()?;
         let Some(fields) = self.framer.end() else { return Ok(()) };
+        let mut text = module_text(fields)?;
+        if let Some(decode) = decode {
+            text = decode(&text)?.into();
+        }
         let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
-            return Ok((row.normalize)(&module_text(fields)?, &mut Vec::new())?);
+            return Ok((row.normalize)(&text, &mut Vec::new())?);
         };
+        let mut payload = Vec::new();
+        put_module_payload(&mut payload, row.id, &text);
         let mut emit = |words: &[&[u8]]| target.command(place, words);
-        Script::new(key, expires_at, &mut emit).finish_with(Body::Module(row, fields))
+        Script::new(key, expires_at, &mut emit).restore(&payload)
     }
 
     /// What keys with this id are called. If only their encoding is unknown, it adds the way out to
     /// the warnings.
     fn kind_of_unreadable(&mut self, id: ModuleId) -> String {
         let name = id.name();
-        let Some(row) = ModuleType::of_name_in(id) else {
+        if ModuleType::of_name_in(id).is_none() {
             return format!("keys of the module type {name}");
-        };
+        }
         let way_out = format!(
-            "Driftless reads {name} only in encoding {}. `driftless follow --scan` copies such \
-             keys from a running server in any encoding",
-            row.id.encoding()
+            "Driftless does not know this encoding of {name}. `driftless follow --scan` copies \
+             such keys from a running server in any encoding"
         );
         let warnings = &mut self.reading.contents.warnings;
         if !warnings.contains(&way_out) {
@@ -319,28 +356,30 @@ fn version_of(header: [u8; 9]) -> io::Result<Version> {
         (_, digits) => (true, digits.unwrap_or_default()),
     };
     let version = str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok()).map(Version);
-    let version =
-        version.ok_or_else(|| invalid("byte 0: the header of the RDB file is damaged"))?;
-    let known = if is_valkey { Version::VALKEY..=Version::VALKEY } else { OLDEST..=Version::REDIS };
-    if known.contains(&version) {
-        return Ok(version);
-    }
-    let [found, oldest, newest, valkey] =
-        [version, OLDEST, Version::REDIS, Version::VALKEY].map(|version| version.0);
-    Err(invalid(format!(
-        "byte 0: the RDB file has version {found}: this program reads {oldest} to {newest}, and \
-         Valkey's {valkey}"
-    )))
+    let version = version.filter(|it| *it >= OLDEST);
+    let version = version
+        .ok_or_else(|| invalid("byte 0: the header of the RDB file is damaged, or too old"))?;
+    // The magic word tells whose forms it has.
+    Ok(if is_valkey { Version::VALKEY } else { version.min(Version::REDIS_8_8) })
 }
 
 /// Cuts a value into bodies that the decoder takes. If its form begins with a count, each element
-/// becomes a body with the count 1. Bodies of more than `most` bytes are left out.
+/// becomes a body with the count 1. Bodies of more than `most` bytes are left out. A hash that
+/// refers to one of the `templates` gets its names.
 fn bodies(
     framer: &mut Framer<'_>,
     form: Form,
+    templates: Option<&Templates>,
     most: usize,
     take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
+    if form.is_of_template() {
+        let body = match templates {
+            Some(templates) => templates.referring(form, framer, most)?,
+            None => templates::with_own_names(form, framer, most)?,
+        };
+        return body.map_or(Ok(()), |body| take(&body));
+    }
     let (start, count) = match form {
         Form::HashMetadata => ([&framer.array::<8>()?[..], &[1]].concat(), framer.length()?),
         Form::List

@@ -1,201 +1,282 @@
-//! The record in which the search module of Redis keeps the definitions of its indexes.
+//! The records in which the search modules of Redis and Valkey keep the definitions of indexes.
 //!
-//! Its layout is not published. All that is known here comes from one file of Search 2.10.5, whose
-//! index has a field of each type. **An index is decoded only if each of its values is known from
-//! that sample. Any other one is named.**
+//! **Invariant: an index has a definition only if each of its values is understood.** Options that
+//! Driftless lacks become words of FT.CREATE too, so that its check names them.
 //!
-//! | part | items |
+//! | part of Redis's record | items |
 //! |---|---|
 //! | record | its place in the file, the number of indexes, and each index |
-//! | index | name, flags, number of fields, each field, type of keys, prefixes, score |
+//! | index | name, flags, fields, rule, stop words, synonyms, lifetime, aliases |
 //! | field | name, path if any, type, options, place for sorting, what its type needs |
+//! | rule | type of keys, prefixes, four optional texts, score, language, INDEXALL |
+//!
+//! Valkey's record has its place, a version, and the number of its sections. Each section is a
+//! protocol buffer, and has supplements: a header, and chunks up to an empty one.
 
-use driftless_core::rdb::{ModuleId, Piece, Source};
+use driftless_core::rdb::ModuleId;
+use prost::Message as _;
 
-use crate::backup::script::Survey;
-use crate::indexes::Index;
+use super::indexes::MOST_INDEXES;
+use super::items::Items;
+use crate::backup::frame::Framer;
+use crate::backup::script::Fault;
+use crate::indexes::valkey::Section;
+use crate::indexes::{HAS_ALIAS, HAS_SYNONYMS, Index, UNDECODED, Words, put_line, put_list};
 
-/// The name of the record's type.
-pub(super) const MODULE: &str = "ft_index0";
-/// The encoding of the sample.
-const ENCODING: u16 = 23;
+/// The names of the records' types.
+const REDIS: &str = "ft_index0";
+const VALKEY: &str = "Vk-Search";
 
-const UNDECODED: &str = "its record in the RDB file cannot be decoded with certainty. Create it \
-                         with FT.CREATE, or use `driftless follow`, which asks the running server";
+/// The first encoding with each part. Search 2.0 has 17, Search 2.10 has 23, and Redis 8.10 has 27.
+mod since {
+    pub(super) const PATHS: u16 = 18;
+    pub(super) const VECTOR_BYTES: u16 = 20;
+    pub(super) const SEVERAL_VECTORS: u16 = 21;
+    pub(super) const COORDINATES: u16 = 23;
+    pub(super) const INDEX_ALL: u16 = 24;
+    /// It also drops the initial capacity and the size of blocks.
+    pub(super) const EPSILON: u16 = 25;
+    pub(super) const RERANK: u16 = 27;
+}
 
-/// The flags of the sample. Those above the lowest byte depend on the fields.
-const FLAGS: u64 = 0x8_C053;
-const FLAGS_OF_FIELDS: u64 = FLAGS & !0xFF;
-/// The options of a field: SORTABLE, and with UNF.
-const SORTABLE: u64 = 0x01;
-const SORTABLE_UNF: u64 = 0x21;
-/// The place for sorting of a field that has none.
-const UNSORTED: u64 = u64::MAX;
+/// The flags of an index whose absence is an option.
+const STORED: [(u64, &str); 3] = [(0x01, "NOOFFSETS"), (0x02, "NOFIELDS"), (0x10, "NOFREQS")];
+const STOP_WORDS: u64 = 0x08;
+const SYNONYMS: u64 = 0x100;
+const TEMPORARY: u64 = 0x200;
+/// The others repeat what the fields say, or change no hit after a restart.
+const KNOWN_FLAGS: u64 = 0xF_FFFF;
+
 /// The types of fields.
-const TEXT: u64 = 1;
-const NUMERIC: u64 = 2;
-const TAG: u64 = 8;
-const VECTOR: u64 = 16;
-/// The options of a tag without CASESENSITIVE and its kin.
-const PLAIN_TAG: u64 = 6;
-/// The lifetime of an index that is not TEMPORARY.
-const LASTING: u64 = (-1_000_i64).cast_unsigned();
+const TEXT: u64 = 0x01;
+const NUMERIC: u64 = 0x02;
+const GEO: u64 = 0x04;
+const TAG: u64 = 0x08;
+const VECTOR: u64 = 0x10;
+const GEOSHAPE: u64 = 0x20;
 
-/// One value of a module's record.
-#[derive(Clone, Debug, PartialEq)]
-enum Item {
-    Number(u64),
-    Double(f64),
-    /// Without the zero byte at its end.
-    Text(Vec<u8>),
-}
+/// The options of a field, in an order that Redis accepts.
+const OPTIONS: [(u64, &str); 8] = [
+    (0x002, "NOSTEM"),
+    (0x008, "PHONETIC dm:en"),
+    (0x040, "WITHSUFFIXTRIE"),
+    (0x100, "INDEXEMPTY"),
+    (0x200, "INDEXMISSING"),
+    (0x001, "SORTABLE"),
+    (0x020, "UNF"),
+    (0x004, "NOINDEX"),
+];
+/// Those, and one that says whether its path has several matches.
+const KNOWN_OPTIONS: u64 = 0x3EF;
+/// The flags of a tag. The other two are always set.
+const CASE_SENSITIVE: u64 = 0x01;
+const KNOWN_TAG_FLAGS: u64 = 0x07;
 
-/// The indexes of a record.
-#[derive(Debug, Default)]
-pub(super) struct Record {
-    pub(super) indexes: Vec<Index>,
-    /// The number of those whose names were not found.
-    pub(super) unnamed: u64,
-}
+/// The algorithms of vectors. A tiered one wraps one of the last two.
+const FLAT: u64 = 0;
+const HNSW: u64 = 1;
+const TIERED: u64 = 2;
+const SVS: u64 = 3;
+const ELEMENTS: [&str; 6] = ["FLOAT32", "FLOAT64", "BFLOAT16", "FLOAT16", "INT8", "UINT8"];
+const METRICS: [&str; 3] = ["L2", "IP", "COSINE"];
 
-/// Reads the fields behind the id of the module. `None` if not even the number of indexes is known.
-pub(super) fn read(id: ModuleId, fields: &[u8]) -> Option<Record> {
-    let items = items(fields)?;
-    let [Item::Number(_), Item::Number(count), ref items @ ..] = items[..] else { return None };
-    let mut starts: Vec<_> = (1..items.len()).filter(|at| begins_index(&items[*at..])).collect();
-    if starts.len() as u64 + 1 != count {
-        starts.clear();
-    }
-    let ends = starts.iter().copied().chain([items.len()]);
-    let parts = [0].into_iter().chain(starts.iter().copied()).zip(ends);
-    let index = |(start, end)| {
-        let mut items = Items(&items[start..end]);
-        let name = items.text()?;
-        let words = (id.encoding() == ENCODING).then(|| items.definition()).flatten();
-        Some(Index::checked(name, words.ok_or_else(|| UNDECODED.to_owned())))
+/// The most fields, prefixes or stop words that are read. No server allows as many.
+const LISTED_MOST: u64 = 1 << 16;
+
+/// Reads the values behind the id of a module. `None`, and nothing is read, for another module.
+pub(super) fn read(id: ModuleId, framer: &mut Framer<'_>) -> Result<Option<Vec<Index>>, Fault> {
+    let mut record =
+        Record { items: Items::new(framer), encoding: id.encoding(), indexes: Vec::new() };
+    let is_read = match id.name().as_str() {
+        REDIS => record.of_redis().is_some(),
+        VALKEY => record.of_valkey().is_some(),
+        _ => return Ok(None),
     };
-    let indexes: Vec<_> = parts.filter(|_| count > 0).filter_map(index).collect();
-    Some(Record { unnamed: count - indexes.len() as u64, indexes })
-}
-
-/// Each value has its kind before it, as Redis writes those of all modules.
-fn items(fields: &[u8]) -> Option<Vec<Item>> {
-    let mut source = Source::new(fields);
-    let mut items = Vec::new();
-    loop {
-        items.push(match source.length().ok()? {
-            0 => return Some(items),
-            1 | 2 => Item::Number(source.length().ok()?),
-            3 => Item::Double(f32::from_le_bytes(source.bytes(4).ok()?.try_into().ok()?).into()),
-            4 => Item::Double(f64::from_le_bytes(source.bytes(8).ok()?.try_into().ok()?)),
-            _ => {
-                let text = source.string(&mut Survey(|_: Piece<'_>| ())).ok()?;
-                Item::Text(text.strip_suffix(b"\0").unwrap_or(&text).to_vec())
-            }
-        });
+    let Record { items, mut indexes, .. } = record;
+    let is_over = items.finish()?;
+    match indexes.last_mut() {
+        // The values that are left may belong to it.
+        Some(last) if is_read && !is_over => *last = Index::left_out(&last.name, UNDECODED),
+        _ if !is_read || !is_over => indexes.push(Index::unnamed(UNDECODED)),
+        _ => (),
     }
+    Ok(Some(indexes))
 }
 
-/// A name, flags, a count, and the name of a field with whether it has a path.
-fn begins_index(items: &[Item]) -> bool {
-    use Item::{Number, Text};
-    matches!(items, [Text(_), Number(2..), Number(1..), Text(_), Number(0 | 1), ..])
+/// A record that is being read. A method returns `None` for a value that it does not know.
+struct Record<'r, 'f> {
+    items: Items<'r, 'f>,
+    encoding: u16,
+    indexes: Vec<Index>,
 }
 
-/// The items of one index that are left. Each method returns `None` for an unknown value.
-struct Items<'a>(&'a [Item]);
+impl Record<'_, '_> {
+    fn of_valkey(&mut self) -> Option<()> {
+        let [_place, _version, count] = self.items.numbers()?;
+        for _ in 0..count.min(MOST_INDEXES as u64 + 2) {
+            let section = Section::decode(&self.items.bytes()?[..]).ok()?;
+            self.indexes.extend(section.index());
+            for _ in 0..section.supplements {
+                self.items.bytes()?;
+                self.items.pass_chunks()?;
+            }
+        }
+        Some(())
+    }
 
-impl<'a> Items<'a> {
-    /// The arguments of FT.CREATE behind the name.
-    fn definition(&mut self) -> Option<Vec<Vec<u8>>> {
-        let flags = self.number()?;
-        (flags | FLAGS_OF_FIELDS == FLAGS).then_some(())?;
+    /// Nothing marks the end of an index. So the names behind an unknown one are lost.
+    fn of_redis(&mut self) -> Option<()> {
+        let [_place, count] = self.items.numbers()?;
+        for number in 1..=count.min(MOST_INDEXES as u64 + 1) {
+            let name = self.items.text()?;
+            let Some(definition) = self.definition() else {
+                self.indexes.push(Index::left_out(&name, UNDECODED));
+                return (number == count).then_some(());
+            };
+            self.indexes.push(Index::checked(&name, definition.map_err(str::to_owned)));
+        }
+        Some(())
+    }
+
+    /// The arguments of FT.CREATE behind the name, or else what those cannot express.
+    fn definition(&mut self) -> Option<Result<Words, &'static str>> {
+        let flags = self.items.number().filter(|flags| *flags <= KNOWN_FLAGS)?;
         let mut schema = vec![b"SCHEMA".to_vec()];
-        for _ in 0..self.number()? {
+        for _ in 0..self.count()? {
             self.field(&mut schema)?;
         }
-        let mut words = vec![b"ON".to_vec(), self.text()?.to_vec()];
-        let prefixes = self.number()?;
-        put(&format!("PREFIX {prefixes}"), &mut words);
-        for _ in 0..prefixes {
-            words.push(self.text()?.to_vec());
+        let mut words = Words::new();
+        let is_english = self.rule(&mut words)?;
+        for (_, option) in STORED.iter().filter(|(flag, _)| flags & flag == 0) {
+            put_line(option, &mut words);
         }
-        self.expect(&[0, 0, 0, 0])?;
-        put(&format!("SCORE {}", self.double()?), &mut words);
-        self.expect(&[0, LASTING, 0])?;
-        self.0.is_empty().then(|| [words, schema].concat())
+        if flags & STOP_WORDS != 0 {
+            put_list("STOPWORDS", self.texts()?, &mut words);
+        }
+        let synonyms = if flags & SYNONYMS == 0 { 0 } else { self.items.number()? };
+        for _ in 0..synonyms {
+            self.items.text()?;
+            self.texts()?;
+        }
+        let lifetime = self.items.number()?;
+        if flags & TEMPORARY != 0 {
+            put_line(&format!("TEMPORARY {lifetime}"), &mut words);
+        }
+        Some(match self.texts()?.len() {
+            _ if !is_english => Err("only English is supported"),
+            _ if synonyms > 0 => Err(HAS_SYNONYMS),
+            0 => Ok([words, schema].concat()),
+            _ => Err(HAS_ALIAS),
+        })
     }
 
-    fn field(&mut self, words: &mut Vec<Vec<u8>>) -> Option<()> {
-        let name = self.text()?;
-        match self.number()? {
-            0 => words.push(name.to_vec()),
-            1 => words.extend([self.text()?, b"AS", name].map(Vec::from)),
-            _ => return None,
+    /// Returns whether its language is English.
+    fn rule(&mut self, words: &mut Words) -> Option<bool> {
+        words.extend([b"ON".to_vec(), self.items.text()?]);
+        put_list("PREFIX", self.texts()?, words);
+        for option in ["FILTER", "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD"] {
+            if self.flag()? {
+                words.extend([option.into(), self.items.text()?]);
+            }
         }
-        let kind = self.number()?;
-        let options = self.number()?;
-        let is_sorted = self.number()? != UNSORTED;
+        put_line(&format!("SCORE {}", self.items.double()?), words);
+        let language = self.items.number()?;
+        if self.encoding >= since::INDEX_ALL && self.flag()? {
+            put_line("INDEXALL ENABLE", words);
+        }
+        Some(language == 0)
+    }
+
+    fn field(&mut self, words: &mut Words) -> Option<()> {
+        let name = self.items.text()?;
+        if self.encoding >= since::PATHS && self.flag()? {
+            words.extend([self.items.text()?, b"AS".to_vec()]);
+        }
+        words.push(name);
+        let [kind, options, _place] = self.items.numbers()?;
         match kind {
+            _ if options & !KNOWN_OPTIONS != 0 => return None,
             TEXT => {
                 // Its place among the texts.
-                self.number()?;
-                put(&format!("TEXT WEIGHT {}", self.double()?), words);
+                self.items.number()?;
+                put_line(&format!("TEXT WEIGHT {}", self.items.double()?), words);
             }
-            NUMERIC => put("NUMERIC", words),
+            NUMERIC => put_line("NUMERIC", words),
+            GEO => put_line("GEO", words),
             TAG => self.tag(words)?,
-            VECTOR => self.vector(words)?,
+            VECTOR => put_line(&self.vector()?, words),
+            GEOSHAPE => {
+                self.pass_if(self.encoding >= since::COORDINATES)?;
+                put_line("GEOSHAPE", words);
+            }
             _ => return None,
         }
-        match (options, is_sorted) {
-            (0, false) => (),
-            (SORTABLE, true) => put("SORTABLE", words),
-            (SORTABLE_UNF, true) => put("SORTABLE UNF", words),
-            _ => return None,
+        for (_, option) in OPTIONS.iter().filter(|(bit, _)| options & bit != 0) {
+            put_line(option, words);
         }
         Some(())
     }
 
-    fn tag(&mut self, words: &mut Vec<Vec<u8>>) -> Option<()> {
-        self.expect(&[PLAIN_TAG])?;
-        put("TAG", words);
-        let separator = self.text()?;
+    fn tag(&mut self, words: &mut Words) -> Option<()> {
+        let flags = self.items.number().filter(|flags| *flags <= KNOWN_TAG_FLAGS)?;
+        put_line("TAG", words);
+        let separator = self.items.text()?;
         if !separator.is_empty() {
-            words.extend([b"SEPARATOR", separator].map(Vec::from));
+            words.extend([b"SEPARATOR".to_vec(), separator]);
+        }
+        if flags & CASE_SENSITIVE != 0 {
+            put_line("CASESENSITIVE", words);
         }
         Some(())
     }
 
-    /// The sample shows the numbers of only one algorithm, type and metric: all are 0.
-    fn vector(&mut self, words: &mut Vec<Vec<u8>>) -> Option<()> {
-        let bytes = self.number()?;
-        self.expect(&[0, 0])?;
-        let dimensions = self.number()?;
-        self.expect(&[0, 0])?;
-        // INITIAL_CAP and BLOCK_SIZE change no reply.
-        self.number()?;
-        self.number()?;
-        put(&format!("VECTOR FLAT 6 TYPE FLOAT32 DIM {dimensions} DISTANCE_METRIC L2"), words);
-        (dimensions.checked_mul(size_of::<f32>() as u64) == Some(bytes)).then_some(())
+    /// The words of a vector field, from its type on.
+    fn vector(&mut self) -> Option<String> {
+        self.pass_if(self.encoding >= since::VECTOR_BYTES)?;
+        let algorithm = match self.items.number()? {
+            TIERED => self.items.numbers().map(|[inner, _threshold]| inner)?,
+            algorithm => algorithm,
+        };
+        let [element, dimensions, metric] = self.items.numbers()?;
+        let element = ELEMENTS.get(usize::try_from(element).ok()?)?;
+        let metric = METRICS.get(usize::try_from(metric).ok()?)?;
+        let shape = format!("TYPE {element} DIM {dimensions} DISTANCE_METRIC {metric}");
+        self.pass_if(self.encoding >= since::SEVERAL_VECTORS)?;
+        let has_sizes = self.encoding < since::EPSILON;
+        self.pass_if(has_sizes)?;
+        match algorithm {
+            FLAT => self.pass_if(has_sizes).map(|()| format!("VECTOR FLAT 6 {shape}")),
+            HNSW => {
+                let [links, candidates, _at_runtime] = self.items.numbers()?;
+                if !has_sizes {
+                    self.items.double()?;
+                }
+                self.pass_if(self.encoding >= since::RERANK)?;
+                Some(format!("VECTOR HNSW 10 {shape} M {links} EF_CONSTRUCTION {candidates}"))
+            }
+            SVS => {
+                self.items.numbers::<5>()?;
+                self.items.double().map(|_| format!("VECTOR SVS-VAMANA 6 {shape}"))
+            }
+            _ => None,
+        }
     }
 
-    fn expect(&mut self, numbers: &[u64]) -> Option<()> {
-        numbers.iter().all(|number| self.number() == Some(*number)).then_some(())
+    /// A count, and as many strings.
+    fn texts(&mut self) -> Option<Words> {
+        (0..self.count()?).map(|_| self.items.text()).collect()
     }
 
-    fn number(&mut self) -> Option<u64> {
-        if let Item::Number(number) = self.0.split_off_first()? { Some(*number) } else { None }
+    fn count(&mut self) -> Option<u64> {
+        self.items.number().filter(|count| *count <= LISTED_MOST)
     }
 
-    fn double(&mut self) -> Option<f64> {
-        if let Item::Double(number) = self.0.split_off_first()? { Some(*number) } else { None }
+    fn flag(&mut self) -> Option<bool> {
+        self.items.number().filter(|number| *number <= 1).map(|number| number == 1)
     }
 
-    fn text(&mut self) -> Option<&'a [u8]> {
-        if let Item::Text(text) = self.0.split_off_first()? { Some(text) } else { None }
+    /// Passes a number that changes no hit, if the encoding has it.
+    fn pass_if(&mut self, is_there: bool) -> Option<()> {
+        if is_there { self.items.number().map(drop) } else { Some(()) }
     }
-}
-
-fn put(line: &str, words: &mut Vec<Vec<u8>>) {
-    words.extend(line.split(' ').map(Vec::from));
 }

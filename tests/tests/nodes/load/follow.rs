@@ -31,6 +31,8 @@ struct Facts {
     monitored: String,
     /// The reply to FT.INFO for its only index, `books`.
     index: Option<Vec<u8>>,
+    /// The reply to the transaction that reads a key.
+    copy: Vec<u8>,
 }
 
 impl Primary {
@@ -44,8 +46,9 @@ impl Primary {
                 let mut bytes = [0; 1024];
                 while let Ok(count @ 1..) = link.read(&mut bytes) {
                     let text = String::from_utf8_lossy(&bytes[..count]);
-                    let words: Vec<_> = text.lines().skip(2).step_by(2).collect();
-                    let Facts { info, monitored, index } =
+                    let lines = text.lines().filter(|line| !line.starts_with('*'));
+                    let words: Vec<_> = lines.skip(1).step_by(2).collect();
+                    let Facts { info, monitored, index, copy } =
                         &*shared.lock().expect("no thread panics");
                     let info = info.replace('#', &number.to_string());
                     let _ = link.write_all(&match words[..] {
@@ -57,6 +60,7 @@ impl Primary {
                         }
                         ["FT._LIST"] if index.is_some() => arrays(&["books"]),
                         ["FT.INFO", "books"] => index.clone().expect("it was listed"),
+                        ["SELECT", _, "MULTI", ..] => [b"+OK\r\n".repeat(5), copy.clone()].concat(),
                         ["PSYNC", ..] => {
                             let _ = tell.send((words.join(" "), link));
                             break;
@@ -76,6 +80,15 @@ impl Primary {
 
     pub(super) fn has_index(&self, info: Vec<u8>) {
         self.facts.lock().expect("no thread panics").index = Some(info);
+    }
+
+    /// Lets a key without a TTL have this payload at an offset of the stream.
+    pub(super) fn has_at(&self, offset: usize, payload: &[u8]) {
+        let info = format!("master_replid:one\r\nmaster_repl_offset:{offset}\r\n");
+        let bulk =
+            |bytes: &[u8]| [format!("${}\r\n", bytes.len()).as_bytes(), bytes, b"\r\n"].concat();
+        let copy = [b"*3\r\n:-1\r\n".to_vec(), bulk(payload), bulk(info.as_bytes())].concat();
+        self.facts.lock().expect("no thread panics").copy = copy;
     }
 
     pub(super) fn monitors(&self, primary: &Self) {

@@ -38,11 +38,11 @@ fn changed_sample(change: impl FnOnce(&[u8]) -> Vec<u8>) -> Vec<u8> {
     changed
 }
 
-/// The index `parts` of the sample under another name of five bytes, with another metric.
+/// The index `parts` of the sample under another name of five bytes, with an unknown metric.
 fn with_unknown_metric(indexes: &[u8], name: &[u8]) -> Vec<u8> {
     let mut index = indexes[2..].to_vec();
     index[2..7].copy_from_slice(name);
-    index[0x111 - 0x6A] = 2;
+    index[0x111 - 0x6A] = 9;
     index
 }
 
@@ -155,15 +155,16 @@ fn an_export_takes_what_all_partitions_hold_from_an_intact_one() {
 }
 
 #[test]
-fn an_rdb_file_of_redis_gives_the_indexes_that_are_certain_and_names_the_others() {
+fn an_rdb_file_with_an_index_of_unknown_form_loads_only_without_it() {
     let node = Node::start();
     let three = changed_sample(|one| {
-        let [before, behind] = [b"first", b"third"].map(|name| with_unknown_metric(one, name));
-        [&[2, 3], &before[..], &one[2..], &behind[..]].concat()
+        let [second, third] = [b"other", b"third"].map(|name| with_unknown_metric(one, name));
+        [&[2, 3], &one[2..], &second[..], &third[..]].concat()
     });
     let path = node.write("dump.rdb", &three);
-    node.load_in_part(&path, "leaves out the index \"first\": its record in the RDB file cannot");
-    node.load_in_part(&path, "leaves out the index \"third\"");
+    node.load(&path, false, "cannot copy the index \"other\": its record in the RDB file has an");
+    node.load(&path, false, "add --skip-index 'other,*'; no key was changed");
+    node.load_without(&path, "*");
     assert_eq!(node.ask("ft._list"), "parts");
     assert_eq!(node.ask(PARTS_QUERY), PARTS_FOUND);
     let definition = "create_arguments parts ON JSON PREFIX 1 part: SCORE 1 SCHEMA \
@@ -171,12 +172,6 @@ fn an_rdb_file_of_redis_gives_the_indexes_that_are_certain_and_names_the_others(
         $.shape AS shape VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
     let info = node.ask("ft.info parts");
     assert!(info.ends_with(definition), "{info}");
-    node.ask("ft.create first schema t tag");
-    node.load_in_part(&path, "Search indexes that were left out: 1.");
-    node.ask("ft.create third schema t tag");
-    node.load(&path, true, "");
-    let unnamed = node.write("dump.rdb", &changed_sample(|one| [&[2, 2], &one[2..]].concat()));
-    node.load_in_part(&unnamed, "with unreadable names were left out");
 }
 
 #[test]
@@ -189,6 +184,8 @@ fn an_aof_leaves_the_indexes_of_its_end() {
         "FT._CREATEIFNX dropped SCHEMA t TEXT",
         "FT._CREATEIFNX books PREFIX 1 book: SCHEMA title TEXT",
         "FT._CREATEIFNX places SCHEMA at GEO",
+        "FT._CREATEIFNX words SCHEMA t TEXT",
+        "FT.SYNUPDATE words g1 horse pony",
         "MULTI",
         "FT._DROPINDEXIFX dropped",
         "HSET book:1 shelf top",
@@ -198,8 +195,10 @@ fn an_aof_leaves_the_indexes_of_its_end() {
         "SELECT 1",
         "FLUSHDB",
     ]);
-    let warning = "leaves out the index \"places\": The field type GEO is not supported";
-    node.load_in_part(&node.write("appendonly.aof", &aof), warning);
+    let path = node.write("appendonly.aof", &aof);
+    node.load(&path, false, "the index \"places\": The field type GEO is not supported");
+    node.load(&path, false, "the index \"words\": it has synonyms");
+    node.load_without(&path, "places,words");
     assert_eq!(node.ask("ft._list"), "books");
     assert_eq!(node.ask(QUERY), FOUND);
 }
@@ -208,7 +207,8 @@ fn an_aof_leaves_the_indexes_of_its_end() {
 fn a_follower_takes_indexes_from_the_snapshot_and_the_stream() {
     let primary = Primary::start();
     let node = Node::start();
-    let follower = Tool::start(&node, &["follow", "--read-only", &primary.address]);
+    let follower =
+        Tool::start(&node, &["follow", "--read-only", "--skip-index=places", &primary.address]);
     let sample = fs::read(file(SAMPLE)).expect("it is there");
     let mut link = primary.serve("PSYNC ? -1", &[&snapshot(&sample)]);
     let mut send = |lines: &[&str]| link.write_all(&arrays(lines)).expect("the follower reads");
@@ -220,23 +220,24 @@ fn a_follower_takes_indexes_from_the_snapshot_and_the_stream() {
         "EXEC",
         "FT.DROPINDEX parts DD",
         "FT._CREATEIFNX places SCHEMA at GEO",
-        "FT._ALIASADDIFNX novels books",
         "FT._ALTERIFNX books SCHEMA ADD shelf TAG",
     ]);
     wait_for(&node, QUERY, FOUND);
     assert_eq!(node.ask("ft._list"), "books");
     assert_eq!(node.ask("exists part:1 part:2 plain"), "1");
     follower.says("leaves out the index \"places\": The field type GEO is not supported");
-    follower.says("leaves out FT.ALIASADD \"novels\"");
     send(&["FLUSHALL", "FT.CREATE last SCHEMA t TAG"]);
     wait_for(&node, "ft._list", "last");
+    send(&["FT._ALIASADDIFNX latest last"]);
+    follower
+        .ends(false, "the index \"last\": it has an alias, and aliases are not supported. To go");
 }
 
 #[test]
 fn a_cutover_fails_while_the_target_lacks_an_index_of_the_source() {
     let primary = Primary::start();
     let node = Node::start();
-    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let _follower = Tool::start(&node, &["follow", "--skip-index=*", &primary.address]);
     let sample = fs::read(file(SAMPLE)).expect("it is there");
     let stream = arrays(&[
         "FT._CREATEIFNX places SCHEMA at GEO",
@@ -315,14 +316,17 @@ fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
     compare("the index \"books\": the definitions differ");
     compare("the index \"surplus\": only the target has it");
 
-    let follower = Tool::start(&node, &["follow", &source.address]);
+    Tool::start(&node, &["follow", &source.address]).ends(false, "--skip-index 'places'");
+    let follower = Tool::start(&node, &["follow", "--skip-index=places", &source.address]);
     follower.says("has scanned");
     follower.says("leaves out the index \"places\": The field type GEO is not supported");
     assert_eq!(node.ask("ft._list"), "books");
     assert_eq!(node.ask(QUERY), FOUND);
-    compare("the index \"places\": the target lacks it (The field type GEO is not supported)");
-    source.filter().replies[0].1 = b"*1\r\n+books\r\n".into();
-    Tool::start(&node, &["compare", &source.address]).ends(true, "Both sides are equal");
+    compare("the index \"places\": The field type GEO is not supported");
+    let skipping = || Tool::start(&node, &["compare", "--skip-index=places", &source.address]);
+    skipping().ends(true, "Both sides are equal");
+    source.filter().replies.push(("FT.SYNDUMP books", arrays(&["horse pony"])));
+    skipping().ends(false, "the index \"books\": it has synonyms");
 }
 
 #[test]

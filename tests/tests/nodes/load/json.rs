@@ -1,9 +1,10 @@
 //! JSON documents in the files of Redis, in its stream of writes, and in scans.
 
 use std::fs;
+use std::io::Write as _;
 use std::process::Command;
 
-use driftless_core::rdb::{MODULE, ModuleId, checksum, put_length, put_string};
+use driftless_core::rdb::{MODULE, ModuleId, checksum, put_length, put_module_payload, put_string};
 use driftless_tests::cluster::binary;
 use driftless_tests::info::connect;
 use redis::cmd;
@@ -13,20 +14,18 @@ use super::hosted::Hosted;
 use super::{Node, arrays};
 
 const ORDER: &str = r#"{"n":1,"items":["a"]}"#;
-const INDEX: &str = "leaves out the index \"orders\"";
+/// The same in CBOR.
+const CBOR: &[u8] = b"\xA2\x61n\x01\x65items\x81\x61a";
 
-/// An RDB file with the index `orders`, and this text in the key `order`, which has a deadline.
-pub(crate) fn rdb(encoding: u16, text: &str) -> Vec<u8> {
-    let mut file = b"REDIS0012\xF7".to_vec();
-    put_length(&mut file, ModuleId::new("ft_index0", 23).number());
-    file.extend(b"\x02\x01\x02\x01\x05\x07orders\0\x02\x09\0");
-    file.extend(b"\xFE\0\xFC");
+/// An RDB file with this string in the key `order`, which has a deadline.
+pub(crate) fn rdb(encoding: u16, text: impl AsRef<[u8]>) -> Vec<u8> {
+    let mut file = b"REDIS0012\xFE\0\xFC".to_vec();
     file.extend(4_000_000_000_000_u64.to_le_bytes());
     file.push(MODULE);
     put_string(&mut file, b"order");
     put_length(&mut file, ModuleId::new("ReJSON-RL", encoding).number());
     file.push(5);
-    put_string(&mut file, text.as_bytes());
+    put_string(&mut file, text.as_ref());
     file.extend(b"\0\xFF");
     file.extend(checksum(0, &file).to_le_bytes());
     file
@@ -40,13 +39,17 @@ pub(super) fn snapshot(rdb: &[u8]) -> Vec<u8> {
 fn a_load_takes_documents_and_names_what_it_leaves_out() {
     let node = Node::start();
     node.load(&node.write("dump.rdb", &rdb(3, "{\"n\":")), false, "damaged, in the key \"order\"");
-    let later = node.write("dump.rdb", &rdb(4, ORDER));
-    node.load_in_part(&later, "Skipped keys of the module type ReJSON-RL in encoding 4: 1");
+    node.load(&node.write("dump.rdb", &rdb(4, ORDER)), false, "damaged, in the key \"order\"");
+    let later = node.write("dump.rdb", &rdb(5, ORDER));
+    node.load_in_part(&later, "Skipped keys of the module type ReJSON-RL in encoding 5: 1");
     node.load_in_part(&later, "`driftless follow --scan` copies such keys");
     assert_eq!(node.ask("dbsize"), "0");
-    node.load_in_part(&node.write("dump.rdb", &rdb(3, ORDER)), INDEX);
-    assert_eq!(node.ask("json.get order"), ORDER);
-    assert_eq!(node.ask("pexpiretime order"), "4000000000000");
+    for file in [rdb(3, ORDER), rdb(4, CBOR)] {
+        node.ask("flushall");
+        node.load(&node.write("dump.rdb", &file), true, "");
+        assert_eq!(node.ask("json.get order"), ORDER);
+        assert_eq!(node.ask("pexpiretime order"), "4000000000000");
+    }
 }
 
 #[test]
@@ -54,7 +57,7 @@ fn a_refused_document_leaves_the_older_key() {
     let mut node = Node::start();
     node.restart(&["--max-result-bytes=1048576"]);
     node.ask("set order older");
-    let large = node.write("dump.rdb", &rdb(3, &format!("\"{}\"", "x".repeat(2 << 20))));
+    let large = node.write("dump.rdb", &rdb(3, format!("\"{}\"", "x".repeat(2 << 20))));
     let (said, is_loaded) = node.cli(&["--load", &large.to_string_lossy()]);
     assert!(!is_loaded && said.contains("\"order\""), "{said}");
     assert_eq!(node.ask("get order"), "older");
@@ -62,13 +65,78 @@ fn a_refused_document_leaves_the_older_key() {
 }
 
 #[test]
-fn a_follower_stops_at_a_write_that_misses_its_path() {
+fn the_writes_of_an_aof_have_their_effect_in_redis_or_are_refused() {
+    let node = Node::start();
+    let writes = arrays(&[
+        "JSON.SET a $ {\"n\":1,\"log\":[1,2,3]}",
+        "JSON.SET b $ {\"n\":1}",
+        "JSON.MSET a $.n 5 b $.x.y 1",
+        "JSON.DEL a $.log[-5]",
+        "JSON.DEL b $.n",
+    ]);
+    for (version, emptied) in [("7.4.0", "{}"), ("8.2.0", "")] {
+        let mut base = format!("REDIS0012@\x09redis-ver\x05{version}").into_bytes();
+        base[9] = 0xFA;
+        base.push(0xFF);
+        base.extend(checksum(0, &base).to_le_bytes());
+        node.load(&node.write("appendonly.aof", &[base, writes.clone()].concat()), true, "");
+        assert_eq!(node.ask("json.get a"), r#"{"n":5,"log":[2,3]}"#);
+        assert_eq!(node.ask("json.get b"), emptied);
+    }
+    let unsure = node.write("appendonly.aof", &arrays(&["JSON.NUMINCRBY a $.log[0,0] 1"]));
+    node.load(&unsure, false, "may match a value twice: run BGREWRITEAOF in Redis first");
+}
+
+fn payload(text: &str) -> Vec<u8> {
+    let mut payload = Vec::new();
+    put_module_payload(&mut payload, ModuleId::new("ReJSON-RL", 3), text.as_bytes());
+    payload
+}
+
+#[test]
+fn a_follower_stores_the_copy_of_a_document_at_its_offset_also_after_a_restart() {
     let primary = Primary::start();
     let node = Node::start();
+    let first = arrays(&["JSON.NUMPOWBY order $.n 2", "SET seen 1"]);
+    let second = arrays(&["JSON.ARRAPPEND order $.items \"b\""]);
+    let third = arrays(&["JSON.ARRAPPEND order $.items \"c\""]);
+    primary.has_at(first.len() + second.len(), &payload(r#"{"n":7,"items":["a","b"]}"#));
     let follower = Tool::start(&node, &["follow", &primary.address]);
-    let stream = arrays(&["JSON.MSET order $.n 2 order $.x.y 1"]);
+    let link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &first]);
+    wait_for(&node, "get seen", "1");
+    assert_eq!(node.ask("json.get order"), ORDER);
+    drop(follower);
+    drop(link);
+
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let request = format!("PSYNC one {}", first.len() + 1);
+    let mut link = primary.serve(&request, &[b"+CONTINUE\r\n", &second]);
+    wait_for(&node, "json.get order .n", "7");
+    link.write_all(&third).expect("the follower reads");
+    wait_for(&node, "json.get order", r#"{"n":7,"items":["a","b","c"]}"#);
+}
+
+#[test]
+fn a_follower_copies_a_document_whose_write_fails_here() {
+    let primary = Primary::start();
+    let node = Node::start();
+    let stream = arrays(&["JSON.NUMINCRBY order $.n 9223372036854775807"]);
+    primary.has_at(stream.len(), &payload(r#"{"n":-9223372036854775808}"#));
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
     let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &stream]);
-    follower.ends(false, "cannot apply JSON.MSET");
+    wait_for(&node, "json.get order .n", "-9223372036854775808");
+}
+
+#[test]
+fn a_cutover_names_the_keys_that_still_wait_for_a_copy() {
+    let primary = Primary::start();
+    let node = Node::start();
+    primary.has_at(1 << 20, &payload("1"));
+    let stream = arrays(&["JSON.CLEAR order $.items", "RENAME order moved", "SET seen 1"]);
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &stream]);
+    wait_for(&node, "get seen", "1");
+    Tool::start(&node, &["follow", "--finish"]).ends(false, "last writes: \"moved\" \"order\"");
 }
 
 #[test]
@@ -107,9 +175,9 @@ fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
     let primary = Primary::start();
     let node = Node::start();
     let follower = Tool::start(&node, &["follow", &primary.address]);
-    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(4, ORDER))]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(5, ORDER))]);
     follower.says("follow --scan");
-    follower.ends(false, "ReJSON-RL in encoding 4 (1, such as \"order\")");
+    follower.ends(false, "ReJSON-RL in encoding 5 (1, such as \"order\")");
 
     let follower = Tool::start(&node, &["follow", &primary.address]);
     let stream = arrays(&[
@@ -122,11 +190,10 @@ fn a_follower_takes_documents_from_the_snapshot_and_the_stream() {
         "JSON.MSET one $ {} two $ [2]",
         "JSON.MERGE one $ {\"a\":1}",
     ]);
-    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(3, ORDER)), &stream]);
+    let _link = primary.serve("PSYNC ? -1", &[&snapshot(&rdb(4, CBOR)), &stream]);
     wait_for(&node, "json.mget one two .", "{\"a\":1} [2]");
-    follower.says(INDEX);
     follower.says("skipped JSON.TOGGLE \"absent\" in keyspace 0, as a replica does");
-    Tool::start(&node, &["follow", "--finish"]).ends(false, "lacks the index \"orders\"");
+    Tool::start(&node, &["follow", "--finish"]).ends(false, "skipped commands may differ");
     assert_eq!(node.ask("json.get order"), r#"{"n":3,"items":["b","c"]}"#);
     assert_eq!(node.ask("pexpiretime order"), "4000000000000");
 }
@@ -136,7 +203,7 @@ fn a_scan_follows_the_changes_of_documents() {
     let source = Node::start();
     let node = Node::start();
     source.ask("config set notify-keyspace-events EA");
-    source.load_in_part(&source.write("dump.rdb", &rdb(3, ORDER)), INDEX);
+    source.load(&source.write("dump.rdb", &rdb(3, ORDER)), true, "");
     let follower = Tool::start(&node, &["follow", "--scan", &source.0.url(0)]);
     follower.says("has scanned");
     assert_eq!(node.ask("json.get order"), ORDER);
@@ -149,14 +216,14 @@ fn a_scan_follows_the_changes_of_documents() {
 fn scans_read_documents_of_a_later_encoding_as_text() {
     let source = Hosted::start(&[]);
     let node = Node::start();
-    source.node.load_in_part(&node.write("dump.rdb", &rdb(3, ORDER)), INDEX);
+    source.node.load(&node.write("dump.rdb", &rdb(3, ORDER)), true, "");
     let mut payload = vec![MODULE];
-    put_length(&mut payload, ModuleId::new("ReJSON-RL", 4).number());
+    put_length(&mut payload, ModuleId::new("ReJSON-RL", 5).number());
     payload.extend(b"\x05\x03???\0\x0E\0");
     payload.extend(checksum(0, &payload).to_le_bytes());
     let restored = cmd("RESTORE").arg("order").arg(0).arg(&payload).clone();
     let why = restored.exec(&mut connect(&node.0.url(0)).unwrap()).unwrap_err().to_string();
-    assert!(why.contains("ReJSON-RL only in encoding 3"), "{why}");
+    assert!(why.contains("lacks this module type, or its encoding"), "{why}");
 
     let dump = [format!("${}\r\n", payload.len()).as_bytes(), &payload, b"\r\n"].concat();
     source.filter().replies = vec![("DUMP order", dump)];

@@ -1,5 +1,6 @@
 //! `driftless cli --load` with damaged backups, the files of Redis, and files as people save them.
 //! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
+//! Those that begin with `made-` were put together from the description of their format.
 
 mod cutover;
 mod follow;
@@ -8,6 +9,7 @@ mod hosted;
 mod indexes;
 pub(crate) mod json;
 mod large;
+mod later;
 mod s3;
 mod whole;
 
@@ -64,6 +66,12 @@ impl Node {
     fn load(&self, path: &Path, succeeds: bool, says: &str) {
         let (said, well) = self.cli(&["--load", &path.to_string_lossy()]);
         assert!(well == succeeds && said.contains(says), "{}: {said}", path.display());
+    }
+
+    /// Loads a file without these indexes.
+    fn load_without(&self, path: &Path, indexes: &str) {
+        let (said, well) = self.cli(&["--load", &path.to_string_lossy(), "--skip-index", indexes]);
+        assert!(well && said.contains("leaves out"), "{}: {said}", path.display());
     }
 
     /// Loads all of a file but what the client names.

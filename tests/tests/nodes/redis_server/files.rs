@@ -61,7 +61,6 @@ fn documents_come_from_the_files_of_redis_and_go_into_the_dump() {
         dir.write("appendonlydir/appendonly.aof.1.base.rdb", json::rdb(3, "[1]"));
         let server = dir.start(&format!("{line} --loadmodule /lib/rejson.so"));
         assert_has(&server.output(), "the commands of rejson are built in");
-        assert_has(&server.output(), "leaves out the index \"orders\"");
         assert_eq!(server.ask("save"), "OK");
         let next = Dir::new();
         next.write("dump.rdb", dir.read("dump.rdb"));
@@ -94,11 +93,12 @@ fn indexes_come_from_the_files_of_redis_and_go_into_the_dump() {
 }
 
 #[test]
-fn an_index_beyond_the_limits_is_left_out() {
+fn an_index_beyond_the_limits_ends_the_start_unless_it_is_skipped() {
     let dir = Dir::new();
     let names = ["n".repeat(1_025)].into_iter().chain((0..257).map(|it| format!("i{it}")));
     write_aof(&dir, &arrays(names.map(|name| format!("FT.CREATE {name} SCHEMA t TAG"))));
-    let server = dir.start(AOF);
+    assert_has(&dir.refusal(AOF), "To go on without, add --skip-index 'nnn");
+    let server = dir.start(&format!("{AOF} --skip-index *"));
     assert_has(&server.output(), "nnn...\": ERR the name of an index has at most");
     assert_has(&server.output(), "leaves out the index \"i256\": ERR a cluster has at most");
     assert_eq!(server.ask("ft._list").split(' ').count(), 256);
@@ -126,7 +126,8 @@ fn what_cannot_be_loaded_ends_the_start_by_name() {
         ("dump.rdb", b"", "", "no RDB file"),
         ("dump.rdb", &sample("redis-8.8.rdb"), "", "the key \"array\""),
         ("appendonly.aof", &arrays(["SET a 1", "BF.ADD b 1"]), AOF, "BF.ADD"),
-        ("dump.rdb", &json::rdb(4, "1"), "", "ReJSON-RL in encoding 4"),
+        ("dump.rdb", &json::rdb(5, "1"), "", "ReJSON-RL in encoding 5"),
+        ("dump.rdb", &sample("search-2.10.rdb"), "", "\"synonyms\": it has synonyms"),
         ("appendonly.aof", &arrays(["SELECT 16", "SET a 1"]), AOF, "16"),
         ("appendonly.aof", &cut, "--appendonly yes --aof-load-truncated no", "is cut"),
         ("appendonly.aof", large, AOF, "limit of 64 MB: run BGREWRITEAOF in Redis"),

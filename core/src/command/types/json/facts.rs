@@ -112,7 +112,7 @@ fn ask<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     Read::run(args, view, reply, |read, reply| {
-        let target = &Target::last(args, 2)?;
+        let target = &Target::last(args, 2, view.edition)?;
         let matches = read.select(args.at(1), &target.path)?;
         report(matches.as_ref(), target, wanted, &otherwise(target), reply, |value, reply| {
             put(value, &mut read.steps, reply)
@@ -237,7 +237,7 @@ fn type_of<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
 /// JSON.DEBUG MEMORY key [path]. The size of a value is that of its text.
 fn memory<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     Read::run(args, view, reply, |read, reply| {
-        let target = &Target::last(args, 3)?;
+        let target = &Target::last(args, 3, view.edition)?;
         let matches = read.select(args.at(2), &target.path)?;
         if matches.is_none() && target.is_legacy() {
             reply.count(0);
@@ -257,7 +257,7 @@ fn arrindex<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
         return Err(Stop::Arity);
     }
     Read::run(args, view, reply, |read, reply| {
-        let target = &Target::parse(args.at(2))?;
+        let target = &Target::parse(args.at(2), view.edition)?;
         let sought = Document::parse(args.at(3))?;
         let start = args.get(4).map_or(Ok(0), integer)?;
         let stop = args.get(5).map_or(Ok(0), integer)?;

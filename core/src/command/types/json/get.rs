@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use driftless_json::{Layout, Limit, Matches, PATH_BYTES_MAX, Steps, Value, quote};
 
+use crate::command::edition::Edition;
 use crate::command::run::{Done, Stop, View};
 use crate::command::spec::access::{ACCESS, RO};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
@@ -38,7 +39,7 @@ const NO_FORMAT: &str = "ERR the option FORMAT is not supported";
 /// JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...].
 fn get<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     Read::run(args, view, reply, |read, reply| {
-        let (layout, targets) = options_of_get(args)?;
+        let (layout, targets) = options_of_get(args, view.edition)?;
         let Some(document) = read.document(args.at(1))? else {
             reply.null();
             return Ok(());
@@ -60,7 +61,10 @@ fn get<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> 
 }
 
 /// The layout, and the paths, of which there is at least one.
-fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), Stop<'a>> {
+fn options_of_get<'a>(
+    args: &Args<'a>,
+    edition: Edition,
+) -> Result<(Layout<'a>, Vec<Target<'a>>), Stop<'a>> {
     let mut layout = Layout::default();
     let mut targets = Vec::new();
     let mut room = PATH_BYTES_MAX;
@@ -76,12 +80,12 @@ fn options_of_get<'a>(args: &Args<'a>) -> Result<(Layout<'a>, Vec<Target<'a>>), 
         } else if is("FORMAT") && words.peek().copied().is_some_and(is_format) {
             return Err(NO_FORMAT.into());
         } else if !is("NOESCAPE") {
-            targets.push(Target::parse(word)?);
+            targets.push(Target::parse(word, edition)?);
             room = room.checked_sub(word.len()).ok_or(LONG_PATHS)?;
         }
     }
     if targets.is_empty() {
-        targets.push(Target::parse(Target::DEFAULT)?);
+        targets.push(Target::parse(Target::DEFAULT, edition)?);
     }
     Ok((layout, targets))
 }
@@ -95,7 +99,7 @@ fn is_format(word: &[u8]) -> bool {
 fn mget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     Read::run(args, view, reply, |read, reply| {
         let last = args.len() - 1;
-        let target = Target::parse(args.at(last))?;
+        let target = Target::parse(args.at(last), view.edition)?;
         reply.array(last - 1);
         for at in 1..last {
             let matches = match read.select(args.at(at), &target.path) {

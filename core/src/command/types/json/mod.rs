@@ -35,6 +35,7 @@ pub(super) const TYPE: ModuleType = ModuleType {
         driftless_json::sorted(text, out, floats).map_err(|_| Malformed)
     },
     normalize: |text, out| driftless_json::compact(text, out).map(drop).map_err(|_| Malformed),
+    later: (4, |cbor| driftless_json::from_cbor(cbor, work::DOCUMENT_MOST).ok_or(Malformed)),
 };
 
 /// The commands whose keys may lie in several partitions.
@@ -61,6 +62,7 @@ impl Spec {
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32, summary: &'static str) -> Spec {
     Spec::new(name, arity, run, flags)
         .level(TYPE.level)
+        .revised_at(Level::RELEASE_0_8)
         .merges(Merging::Refused(Reason::Nests))
         .categories(category::JSON)
         .docs(GROUP, SINCE, summary, "O(N) where N is the size of the document.")

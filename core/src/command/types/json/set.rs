@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use driftless_json::{Document, Edit, Kind, Place, Steps, Value};
 
+use crate::command::edition::Edition;
 use crate::command::run::{Apply, Done, Stop};
 use crate::command::spec::access::{DELETE, RW, UPDATE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, Spec};
@@ -60,8 +61,8 @@ struct Assignment<'a> {
 }
 
 impl<'a> Assignment<'a> {
-    fn parse(args: &Args<'a>, at: usize) -> Result<Self, Stop<'a>> {
-        let target = Target::parse(args.at(at + 1))?;
+    fn parse(args: &Args<'a>, at: usize, edition: Edition) -> Result<Self, Stop<'a>> {
+        let target = Target::parse(args.at(at + 1), edition)?;
         Ok(Self { name: args.at(at), target, value: Document::parse(args.at(at + 2))? })
     }
 
@@ -126,7 +127,7 @@ fn merge<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
 
 fn assign<'a>(mode: Mode, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
-    let assignment = Assignment::parse(args, 1)?;
+    let assignment = Assignment::parse(args, 1, apply.edition())?;
     if Write::run(args, apply, |write| assignment.draft(mode, write))? {
         reply.ok();
     } else {
@@ -141,13 +142,14 @@ fn mset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Err(Stop::Arity);
     }
     afford_arguments(args, &apply)?;
+    let edition = apply.edition();
     let places = (1..args.len()).step_by(3);
     // A parsed path is far larger than its text, so only the values are kept.
-    let values = places.clone().map(|at| Assignment::parse(args, at).map(|it| it.value));
+    let values = places.clone().map(|at| Assignment::parse(args, at, edition).map(|it| it.value));
     let values: Vec<_> = values.collect::<Result<_, _>>()?;
     Write::run(args, apply, |write| {
         places.zip(values).try_for_each(|(at, value)| {
-            let target = Target::parse(args.at(at + 1))?;
+            let target = Target::parse(args.at(at + 1), edition)?;
             let absent = target.absent();
             let assignment = Assignment { name: args.at(at), target, value };
             assignment.draft(Mode::Set, write)?.then_some(()).ok_or(absent)
@@ -161,7 +163,7 @@ fn mset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 fn del<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
     let name = args.at(1);
-    let path = Target::last(args, 2)?.path;
+    let path = Target::last(args, 2, apply.edition())?.path;
     let count = Write::run(args, apply, |write| {
         if !write.exists(name)? {
             return Ok(0);
@@ -179,7 +181,7 @@ fn del<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a>
 /// JSON.CLEAR key [path].
 fn clear<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
-    let path = Target::last(args, 2)?.path;
+    let path = Target::last(args, 2, apply.edition())?.path;
     let count = Write::run(args, apply, |write| {
         write.edit(args.at(1), |text, edit, steps| {
             for value in path.select(text, steps)?.values() {

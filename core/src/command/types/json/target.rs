@@ -1,7 +1,8 @@
 //! The path in the arguments of a command.
 
-use driftless_json::{Kind, Path};
+use driftless_json::{Kind, Path, Rules};
 
+use crate::command::edition::Edition;
 use crate::command::run::Stop;
 use crate::command::types::json::Fault;
 use crate::resp::Args;
@@ -17,16 +18,20 @@ impl<'a> Target<'a> {
     /// The path of a command that names none: the root, in the legacy form.
     pub(super) const DEFAULT: &'static [u8] = b".";
 
-    pub(super) fn parse(text: &'a [u8]) -> Result<Self, Stop<'a>> {
-        Ok(Self { path: Path::parse(text)?, text })
+    pub(super) fn parse(text: &'a [u8], edition: Edition) -> Result<Self, Stop<'a>> {
+        let rules = match edition {
+            Edition::Earlier => Rules::Earlier,
+            Edition::Current => Rules::Current,
+        };
+        Ok(Self { path: Path::parse_by(rules, text)?, text })
     }
 
     /// The optional path at a position. No argument may follow it.
-    pub(super) fn last(args: &Args<'a>, at: usize) -> Result<Self, Stop<'a>> {
+    pub(super) fn last(args: &Args<'a>, at: usize, edition: Edition) -> Result<Self, Stop<'a>> {
         if args.len() > at + 1 {
             return Err(Stop::Arity);
         }
-        Self::parse(args.get(at).unwrap_or(Self::DEFAULT))
+        Self::parse(args.get(at).unwrap_or(Self::DEFAULT), edition)
     }
 
     /// Whether the reply is one value, and not a list with an element for each match.

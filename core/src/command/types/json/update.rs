@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use driftless_json::{Document, Edit, Kind, Number, Steps, Value, position};
 
 use crate::command::budget::ELEMENT_BYTES;
+use crate::command::edition::Edition;
 use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Stop};
 use crate::command::spec::{Argument, KEY, Spec};
@@ -199,7 +200,7 @@ fn insert<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     afford_arguments(args, &apply)?;
-    let target = Target::parse(args.at(2))?;
+    let target = Target::parse(args.at(2), apply.edition())?;
     let first = if index.is_some() { 4 } else { 3 };
     let elements = Document::parse_all(args.iter().skip(first))?;
     change_each(args, apply, &target, Kind::Array, reply, |array, edit, steps| {
@@ -218,7 +219,7 @@ fn arrpop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
         return Err(Stop::Arity);
     }
     afford_arguments(args, &apply)?;
-    let target = Target::parse(args.get(2).unwrap_or(Target::DEFAULT))?;
+    let target = Target::parse(args.get(2).unwrap_or(Target::DEFAULT), apply.edition())?;
     let index = args.get(3).map_or(Ok(-1), integer)?;
     change_each(args, apply, &target, Kind::Array, reply, |array, edit, steps| {
         let len = array.count(steps)?;
@@ -229,16 +230,18 @@ fn arrpop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     })
 }
 
-/// JSON.ARRTRIM key path start stop. The range includes `stop`, like that of LTRIM.
+/// JSON.ARRTRIM key path start stop. The range includes `stop`. An index before the start names
+/// the first element, but the earlier edition keeps nothing then.
 fn arrtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
-    let target = Target::parse(args.at(2))?;
+    let target = Target::parse(args.at(2), apply.edition())?;
     let start = integer(args.at(3))?;
     let stop = integer(args.at(4))?;
+    let first = (apply.edition() == Edition::Current).then_some(0);
     change_each(args, apply, &target, Kind::Array, reply, |array, edit, steps| {
         let len = array.count(steps)?;
         let start = position(start, len).unwrap_or(0);
-        let end = position(stop, len).map_or(0, |last| len.min(last + 1));
+        let end = position(stop, len).or(first).map_or(0, |last| len.min(last + 1));
         edit.keep(array, start..end, steps)?;
         Ok(Outcome::Length(end.saturating_sub(start)))
     })
@@ -248,8 +251,8 @@ fn arrtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
 fn strappend<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
     let target = match args.len() {
-        3 => Target::parse(Target::DEFAULT)?,
-        4 => Target::parse(args.at(2))?,
+        3 => Target::parse(Target::DEFAULT, apply.edition())?,
+        4 => Target::parse(args.at(2), apply.edition())?,
         _ => return Err(Stop::Arity),
     };
     let suffix = Document::parse(args.at(args.len() - 1))?;
@@ -263,7 +266,7 @@ fn strappend<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Do
 /// JSON.TOGGLE key path.
 fn toggle<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     afford_arguments(args, &apply)?;
-    let target = Target::parse(args.at(2))?;
+    let target = Target::parse(args.at(2), apply.edition())?;
     change_each(args, apply, &target, Kind::Boolean, reply, |old, edit, _| {
         let new = old.text() != text_of(true);
         edit.replace(old, text_of(new));
@@ -292,7 +295,7 @@ fn calculate<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     afford_arguments(args, &apply)?;
-    let target = Target::parse(args.at(2))?;
+    let target = Target::parse(args.at(2), apply.edition())?;
     let operand = Document::parse(args.at(3))?;
     let operand = operand.value().number().ok_or(wrong_kind(Kind::Number, operand.value()))?;
     change_each(args, apply, &target, Kind::Number, reply, |old, edit, steps| {

@@ -129,7 +129,11 @@ impl ParkedCommands {
         if let Some(error) = command::refusal_of_definition(asked.spec, &asked.args, asked.proto) {
             context.reply_bytes(asked.ticket, &error);
         } else if context.partitioning.partitions() > 1 {
-            self.submitter.submit(asked, Collected::of(asked.keyspace, &asked.args), context);
+            self.submitter.submit(
+                asked,
+                Collected::of(asked.keyspace, &asked.args, context.ring.level()),
+                context,
+            );
         } else {
             router.route(asked, partitions, context);
         }

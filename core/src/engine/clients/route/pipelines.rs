@@ -11,7 +11,7 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{self, Collected, EXEC, Guard, Retry, Scope, each_reply};
+use crate::command::{Collected, EXEC, Guard, Retry, Scope, each_reply};
 use crate::context::{Context, writes};
 use crate::engine::clients::route::router::partition_of;
 use crate::engine::clients::{Asked, Clients};
@@ -260,7 +260,7 @@ impl Clients {
                 self.parked.waits.await_everywhere(command.ticket, context);
             }
             has_write |= writes(command.spec);
-            let spec = command::restoring_modules(command.spec, args, context.ring.level());
+            let spec = command.spec.running(args, context.ring.level());
             commands.add_as(Some(spec), command.keyspace, args);
         }
         order.sent = len;

@@ -153,7 +153,7 @@ impl Clients {
     ) {
         self.spread_text(asked.spec, &asked.args, partitions, context);
         self.parked.waits.await_everywhere(asked.ticket, context);
-        let mut alone = Collected::of(asked.keyspace, &asked.args);
+        let mut alone = Collected::of(asked.keyspace, &asked.args, context.ring.level());
         self.add_envelopes(&mut alone, asked.ticket.client, (None, None), context);
         self.parked.submitter.submit(asked, alone, context);
     }
@@ -201,7 +201,7 @@ impl Clients {
         if across::crosses(asked, context) {
             self.parked.submitter.submit(
                 asked,
-                Collected::of(asked.keyspace, &asked.args),
+                Collected::of(asked.keyspace, &asked.args, context.ring.level()),
                 context,
             );
         } else {
@@ -325,7 +325,7 @@ impl Clients {
 
 /// A query as a transaction. Its envelope has the rights of its user.
 pub(super) fn enveloped(query: &Asked<'_>, users: &Users, context: &Context<'_>) -> Collected {
-    let mut alone = Collected::of(query.keyspace, &query.args);
+    let mut alone = Collected::of(query.keyspace, &query.args, context.ring.level());
     let route = (Route::to(context.partitioning.first()), None);
     let sender = (query.ticket.client, None);
     alone.add_envelopes(|_, _, _| envelope(users, sender, route, (None, false), context));

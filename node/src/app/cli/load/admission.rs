@@ -9,6 +9,7 @@ use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::ArgsBuffer;
 
 use super::indexes::Indexes;
+use crate::app::indexes::Skips;
 use crate::app::replay::{self, Postponed, Words};
 
 #[derive(Clone, Debug)]
@@ -20,6 +21,7 @@ pub(in crate::app) struct Admission {
     /// The keyspace with which the file begins, which `-n` replaces.
     replaced: Option<u64>,
     has_begun: bool,
+    pub(in crate::app) skips: Skips,
     /// The expiry times, if the file is an AOF.
     pub(in crate::app) postponed: Option<Postponed>,
     /// The search indexes, once the file has ended.
@@ -33,6 +35,7 @@ impl Admission {
             request_bytes,
             replaced: None,
             has_begun: false,
+            skips: Skips::default(),
             postponed: None,
             indexes: None,
         }
@@ -92,6 +95,10 @@ impl Admission {
 impl Target for Admission {
     fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
         self.admit(place, words).map(drop)
+    }
+
+    fn check_indexes(&mut self, indexes: &[Index]) -> io::Result<()> {
+        self.skips.check(indexes)
     }
 
     fn indexes(&mut self, place: Place, indexes: &[Index]) -> io::Result<()> {

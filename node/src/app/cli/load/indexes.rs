@@ -4,11 +4,11 @@
 use std::io;
 
 use driftless::backup::Place;
-use driftless::indexes::Index;
+use driftless::indexes::{Index, UNNAMED};
 
 use super::tally::Tally;
 use crate::app::cli::{Cli, connect};
-use crate::app::indexes::{self, DIFFERS, Listing};
+use crate::app::indexes::{self, DIFFERS, Listing, Skips};
 use crate::app::resp::Answer;
 
 /// The indexes of a file, and the place of the last one.
@@ -16,6 +16,14 @@ use crate::app::resp::Answer;
 pub(super) struct Indexes {
     pub(super) all: Vec<Index>,
     pub(super) place: Place,
+}
+
+/// The indexes that may be left out. Any may, if the load is not about indexes.
+pub(super) fn skips(cli: &Cli) -> Skips {
+    if cli.keys_only || cli.keyspace > 0 {
+        return Skips { names: vec![UNNAMED.to_owned()] };
+    }
+    cli.skips.clone()
 }
 
 impl Indexes {
@@ -35,8 +43,8 @@ impl Indexes {
         })
     }
 
-    /// Returns the number of indexes that it leaves out. One that cannot be read is not among them
-    /// if the server has an index of its name, which someone has created by hand.
+    /// Returns the number of indexes that it leaves out, besides those that the operator has
+    /// skipped.
     pub(super) fn create(&self, cli: &Cli, tally: &mut Tally) -> io::Result<usize> {
         if cli.keyspace > 0 {
             return Ok(self.leave_out("only keyspace 0 has indexes"));
@@ -55,7 +63,7 @@ impl Indexes {
             };
             tally.take_one(self.place, &index.name, answer)?;
         }
-        Ok(self.all.iter().filter(is_new).filter(|index| index.definition.is_err()).count())
+        Ok(0)
     }
 
     fn leave_out(&self, why: &str) -> usize {

@@ -182,6 +182,10 @@ impl Target for Sender {
         Ok(())
     }
 
+    fn check_indexes(&mut self, indexes: &[Index]) -> io::Result<()> {
+        self.admission.check_indexes(indexes)
+    }
+
     fn indexes(&mut self, place: Place, indexes: &[Index]) -> io::Result<()> {
         self.admission.indexes(place, indexes)
     }

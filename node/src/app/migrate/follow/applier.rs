@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::thread::{sleep, spawn};
 
 use driftless::backup::{self, Input, Place};
-use driftless::indexes::{Index, UNNAMED};
+use driftless::documents;
+use driftless::indexes::Index;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::{ArgsBuffer, Parsed, parse_more};
 use indicatif::HumanBytes;
 
 use super::marker::Marker;
 use super::spool::{Item, Spool};
+use super::stale::Stale;
 use super::start::Beginning;
 use super::target::Target;
 use super::write::{Batch, Cost, Step, Write, cannot_apply, with_absolute_ttl};
@@ -47,6 +49,7 @@ pub(super) struct Applier {
     keyspace: u64,
     batch: Batch,
     is_in_transaction: bool,
+    stale: Stale,
     /// The start of the next command, and the parser's progress in it.
     unparsed: (Vec<u8>, ArgsBuffer),
     /// What the next snapshot finds in the target.
@@ -60,8 +63,6 @@ struct Snapshot {
     input: Input,
     keys: u64,
     indexes: Vec<Index>,
-    /// Whether it may have further indexes.
-    has_unnamed: bool,
     /// Where the stream goes on.
     end: Position,
 }
@@ -71,6 +72,12 @@ impl Copier for Applier {
     fn step(&mut self, target: &mut Target) -> io::Result<bool> {
         if let Some(snapshot) = self.checked.take() {
             return self.load(snapshot, target).map(|()| true);
+        }
+        if !self.is_in_transaction {
+            self.stale.fetch(&self.shard)?;
+            if self.mend(target)? {
+                self.commit(target)?;
+            }
         }
         let take = || self.spool.take(replay::batch_bytes(target.request_bytes()));
         match self.pending.take().map_or_else(take, |it| Ok(Some(it)))? {
@@ -132,6 +139,7 @@ impl Applier {
             reached: position.clone().map(|it| (it.id, it.offset)),
             batch: Batch::default(),
             is_in_transaction: false,
+            stale: Stale::default(),
             unparsed: Default::default(),
             beginning,
             writes: 0,
@@ -142,6 +150,11 @@ impl Applier {
 
     pub(super) fn first_position(&self) -> Option<&Position> {
         self.first_position.as_ref()
+    }
+
+    /// Takes over the keys that wait for a copy, if it continues a stream.
+    pub(super) fn adopt_stale_keys(&mut self, checkpoint: &Checkpoint) {
+        self.stale = Stale::resume(checkpoint.stale.get(&self.at));
     }
 
     /// Waits until the shard has granted the PSYNC. A snapshot that would replace keys also has to
@@ -176,8 +189,9 @@ impl Applier {
         target: &mut Target,
     ) -> io::Result<()> {
         let mut input = Input::of_file(file)?;
-        let Survey { keys, stream_keyspace: keyspace, indexes, has_unnamed } =
+        let Survey { keys, stream_keyspace: keyspace, indexes } =
             survey(&mut input, &self.shard).map_err(|error| self.shard.blame(&error))?;
+        indexes::check(&indexes, target)?;
         if self.beginning == Beginning::Resumed {
             let Checkpoint { source: followed, .. } = target.checkpoint();
             if *followed != self.source {
@@ -189,18 +203,18 @@ impl Applier {
             Marker::check_only_copies(target, NEW_SNAPSHOT)?;
         }
         let end = Position { id, offset, keyspace };
-        self.checked = Some(Snapshot { input, keys, indexes, has_unnamed, end });
+        self.checked = Some(Snapshot { input, keys, indexes, end });
         Ok(())
     }
 
     /// Replaces the keys of the shard.
     fn load(&mut self, snapshot: Snapshot, target: &mut Target) -> io::Result<()> {
-        let Snapshot { mut input, keys, indexes, has_unnamed, end } = snapshot;
+        let Snapshot { mut input, keys, indexes, end } = snapshot;
         say!("{}: loads a snapshot of {keys} keys", self.shard.address());
         self.reached = None;
         self.keyspace = 0;
         self.is_in_transaction = false;
-        (self.batch, self.unparsed) = Default::default();
+        (self.batch, self.unparsed, self.stale) = Default::default();
         self.commit(target)?;
         let beginning = std::mem::replace(&mut self.beginning, Beginning::Resumed);
         if beginning != Beginning::Empty {
@@ -214,7 +228,6 @@ impl Applier {
         input.load(&mut Loading(self, target), &|bytes| progress.advance(bytes))?;
         self.commit(target)?;
         indexes::put_all(&indexes, target)?;
-        target.note_indexes(|lost| lost.has_unnamed |= has_unnamed)?;
         self.reached = Some((end.id, end.offset));
         self.keyspace = end.keyspace;
         self.commit(target)
@@ -243,7 +256,19 @@ impl Applier {
 
     /// Takes a command that has `length` bytes in the stream.
     fn command(&mut self, words: &[&[u8]], length: u64, target: &mut Target) -> io::Result<()> {
-        let step = Step::of(words, self.keyspace, &self.shard.slots, target.request_bytes());
+        self.mend(target)?;
+        if let Some(sets) = documents::split(words) {
+            // The position passes it with its last part. The others can be repeated.
+            let length_of = |at| if at + 1 == sets.len() { length } else { 0 };
+            let mut sets = sets.iter().enumerate();
+            return sets.try_for_each(|(at, set)| self.command(set, length_of(at), target));
+        }
+        let offset = self.reached.as_ref().map(|(_, offset)| *offset);
+        let step = if offset.is_some_and(|offset| self.absorbs(words, offset, target)) {
+            Ok(Step::Nothing)
+        } else {
+            Step::of(words, self.keyspace, &self.shard.slots, target.request_bytes())
+        };
         let is_alone = matches!(step, Ok(Step::Flush(_) | Step::Shared(_) | Step::Index(_)));
         if is_alone || step.is_err() && !self.is_in_transaction {
             self.commit(target)?;
@@ -266,7 +291,7 @@ impl Applier {
                     indexes::keep_only(&[], target)?;
                 }
             }
-            Step::Index(change) => indexes::apply(&change, target)?,
+            Step::Index(change) => indexes::apply(&change, &self.shard, self.keyspace, target)?,
             Step::Shared(words) => share(&words, target)?,
         }
         if let Some((_, offset)) = &mut self.reached {
@@ -276,14 +301,65 @@ impl Applier {
         if is_full { self.commit(target) } else { Ok(()) }
     }
 
+    /// Whether a command is skipped, because its keys get a copy.
+    fn absorbs(&mut self, words: &[&[u8]], offset: u64, target: &Target) -> bool {
+        if words.is_empty() || self.keyspace >= KEYSPACES.into() {
+            return false;
+        }
+        let is_refused =
+            || Step::of(words, self.keyspace, &self.shard.slots, target.request_bytes()).is_err();
+        let is_refused_document = documents::keys(words).is_some() && is_refused();
+        self.stale.absorbs(words, self.keyspace, offset)
+            || is_refused_document && self.stale.add_documents(words, self.keyspace, offset)
+    }
+
+    /// Adds the copies that belong at the present position. Returns whether there were any.
+    fn mend(&mut self, target: &mut Target) -> io::Result<bool> {
+        let mut has_any = false;
+        while let Some(reached) = &self.reached
+            && let Some((keyspace, words)) = self.stale.next_due(reached)
+        {
+            let end = Some(reached.1);
+            let most = target.request_bytes();
+            let step = Step::of(&replay::borrowed(&words), keyspace, &self.shard.slots, most);
+            let Step::Write(words, cost) = step.map_err(|why| cannot_apply(&words, &why))? else {
+                unreachable!("a copy is a write");
+            };
+            self.batch.push(Write { keyspace, words, end }, cost);
+            has_any = true;
+            if self.batch.is_full(self.is_in_transaction, most) {
+                self.commit(target)?;
+            }
+        }
+        Ok(has_any)
+    }
+
+    /// Makes the documents stale whose writes have failed, and the keys that later writes made of
+    /// them. Returns whether there were any.
+    fn note_failed_documents(&mut self, writes: &[Write], target: &mut Target) -> bool {
+        let failed = std::mem::take(&mut target.failed_documents);
+        let Some(first) = failed.first() else { return false };
+        for Write { keyspace, words, end } in writes.iter().filter(|it| it.end >= Some(*first)) {
+            let words = &replay::borrowed(words);
+            if end.is_some_and(|end| failed.contains(&end)) {
+                self.stale.add_documents(words, *keyspace, first - 1);
+            }
+            self.stale.spreads(words, *keyspace, first - 1);
+        }
+        true
+    }
+
     fn commit(&mut self, target: &mut Target) -> io::Result<()> {
+        target.note_stale(self.at, self.stale.note());
         let writes = std::mem::take(&mut self.batch).writes;
         let keyspace = self.keyspace;
         let position = self.reached.clone().map(|(id, offset)| Position { id, offset, keyspace });
         target.commit(self.at, &writes, position.as_ref())?;
         self.writes += writes.iter().filter(|write| write.end.is_some()).count();
         self.spool.status().applied = self.reached.clone().unwrap_or_default();
-        Ok(())
+        let had_copies = self.stale.forget_mended();
+        let had_failures = self.note_failed_documents(&writes, target);
+        if had_copies || had_failures { self.commit(target) } else { Ok(()) }
     }
 
     /// Deletes the keys of the shard. FLUSHALL would take the checkpoint and other shards along.
@@ -334,9 +410,8 @@ fn survey(input: &mut Input, shard: &Shard) -> io::Result<Survey> {
     let kinds: Vec<_> = contents.skipped.iter().filter_map(describe).collect();
     // An index that is still left out gets its warning when the others are created.
     let of_indexes: Vec<_> = survey.indexes.iter().filter_map(Index::warning).collect();
-    let has_all_names = indexes::complete(&mut survey.indexes, shard);
-    let warnings = contents.warnings.iter().filter(|it| !of_indexes.contains(it));
-    for warning in warnings.filter(|it| !(has_all_names && it.starts_with(UNNAMED))) {
+    indexes::complete(&mut survey.indexes, shard);
+    for warning in contents.warnings.iter().filter(|it| !of_indexes.contains(it)) {
         progress.say(&format!("Warning: {warning}"));
     }
     if !kinds.is_empty() {
@@ -346,7 +421,7 @@ fn survey(input: &mut Input, shard: &Shard) -> io::Result<Survey> {
         progress.say(&format!("Warning: {kind} are left out"));
     }
     let keys = contents.keys.ok_or_else(|| io::Error::other("the snapshot is no RDB file"))?;
-    Ok(Survey { keys, has_unnamed: !has_all_names && contents.has_unnamed_indexes(), ..survey })
+    Ok(Survey { keys, ..survey })
 }
 
 /// What a snapshot holds.
@@ -356,8 +431,6 @@ struct Survey {
     /// The database in which the stream begins.
     stream_keyspace: u64,
     indexes: Vec<Index>,
-    /// Whether it may have further indexes.
-    has_unnamed: bool,
 }
 
 impl backup::Target for Survey {

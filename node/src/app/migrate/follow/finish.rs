@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use super::marker::Marker;
 use super::target::Target;
-use super::{RESYNC, indexes, scan};
+use super::{RESYNC, indexes, scan, stale};
 use crate::app::migrate::activity::Activity;
 use crate::app::migrate::checkpoint::{Checkpoint, KEY};
 use crate::app::migrate::shard::Shard;
@@ -69,6 +69,7 @@ pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<bo
     target.retry(|it| it.ask_all([&["SELECT", "0"][..], &["EXPIRE", KEY, LINGER_S]]))?;
     let mut losses = indexes::losses(target)?;
     losses.extend(target.checkpoint().skipped.summary());
+    losses.extend(stale::loss(target.checkpoint()));
     say!("The migration is finished: clients can switch to the target.{evicted}");
     for loss in &losses {
         eprintln!("Error: the copy is incomplete: {loss}");

@@ -1,17 +1,16 @@
 //! Gives the target the search indexes of the source.
 //!
-//! These commands cannot be part of a transaction, so each step can be repeated. An index that the
-//! target refuses is named, and the keys are followed all the same. The checkpoint remembers it, so
-//! that the cutover does not end as a success.
+//! These commands cannot be part of a transaction, so each step can be repeated. An index that
+//! cannot be copied in full stops the follower, unless the operator skips it. The checkpoint then
+//! remembers it, for a restart and for the cutover.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::{io, slice};
 
-use driftless::indexes::{Change, Index, shown};
+use driftless::indexes::{Change, ELSEWHERE, Index, UNDECODED, UNNAMED, shown};
 
 use super::target::Target;
-use crate::app::indexes::{self, Listing, named};
-use crate::app::migrate::checkpoint::LostIndexes;
+use crate::app::indexes::{self, Listing, Skips, named};
 use crate::app::migrate::is_transient;
 use crate::app::migrate::shard::Shard;
 use crate::app::resp::Connection;
@@ -33,19 +32,28 @@ impl Warnings {
     }
 }
 
-/// Applies a command of the stream.
-pub(super) fn apply(change: &Change, target: &mut Target) -> io::Result<()> {
+/// Applies a command of a shard's stream, which has selected a keyspace.
+pub(super) fn apply(
+    change: &Change,
+    shard: &Shard,
+    keyspace: u64,
+    target: &mut Target,
+) -> io::Result<()> {
     match change {
+        Change::Create(index) if index.is_unnamed() => match listed(shard) {
+            Some(wanted) => mirror(Listing::Shown(wanted), target),
+            None => put(index, target),
+        },
+        Change::Create(index) if keyspace != 0 => {
+            put(&Index::left_out(&index.name, ELSEWHERE), target)
+        }
         Change::Create(index) => put(index, target),
+        Change::Extend { name, .. } if is_lost(name, target) => Ok(()),
         Change::Extend { name, fields } => {
             let present = target.retry(indexes::list)?.into_known();
-            let Some(old) = named(&present, name) else { return Ok(()) };
-            let new = old.with_fields(fields);
-            if new.definition.is_err() {
-                remove(name, false, target)?;
-            }
-            put(&new, target)
+            named(&present, name).map_or(Ok(()), |old| change_to(&old.with_fields(fields), target))
         }
+        Change::Spoil(index) => change_to(index, target),
         Change::Drop { name, deletes_keys } => remove(name, *deletes_keys, target),
         Change::LeftOut(warning) => {
             target.warnings.show(warning.clone());
@@ -54,18 +62,34 @@ pub(super) fn apply(change: &Change, target: &mut Target) -> io::Result<()> {
     }
 }
 
+/// Fails if an index is left out, and the operator has not agreed to that, now or at an earlier
+/// start.
+pub(super) fn check(wanted: &[Index], target: &Target) -> io::Result<()> {
+    let earlier = target.checkpoint().lost_indexes.names.iter().filter(|name| *name != UNNAMED);
+    let skips = Skips { names: earlier.chain(&target.skips.names).cloned().collect() };
+    let is_new = |index: &&Index| !(index.is_unnamed() && is_lost(&index.name, target));
+    skips.check(&wanted.iter().filter(is_new).cloned().collect::<Vec<_>>())
+}
+
+/// The same for all that a shard lists. So a scan need not copy all keys to find that out.
+pub(super) fn check_shard(shard: &Shard, target: &Target) -> io::Result<()> {
+    let listing = shard.contact().and_then(|mut it| indexes::list_of_source(&mut it.connection));
+    check(&listing.map_err(|error| shard.blame(&error))?.into_known(), target)
+}
+
 /// Creates or replaces indexes.
 pub(super) fn put_all(wanted: &[Index], target: &mut Target) -> io::Result<()> {
+    check(wanted, target)?;
     wanted.iter().try_for_each(|index| put(index, target))
 }
 
 /// Drops all indexes with other names. So one that is left out can be made by hand.
 pub(super) fn keep_only(wanted: &[Index], target: &mut Target) -> io::Result<()> {
+    if wanted.iter().any(Index::is_unnamed) {
+        return Ok(());
+    }
     let names: BTreeSet<_> = wanted.iter().map(|index| shown(&index.name)).collect();
-    target.note_indexes(|lost| {
-        lost.names.retain(|name| names.contains(name));
-        lost.has_unnamed = false;
-    })?;
+    target.note_indexes(|lost| lost.names.retain(|name| names.contains(name)))?;
     let mut present = target.retry(indexes::list)?.into_known();
     present.retain(|index| named(wanted, &index.name).is_none());
     present.iter().try_for_each(|index| remove(&index.name, false, target))
@@ -73,59 +97,76 @@ pub(super) fn keep_only(wanted: &[Index], target: &mut Target) -> io::Result<()>
 
 /// Makes the indexes of the target those that the source has listed.
 pub(super) fn mirror(listing: Listing, target: &mut Target) -> io::Result<()> {
-    match listing {
-        Listing::Shown(wanted) => {
-            // A follower that was fenced off stops here.
-            target.verify()?;
-            keep_only(&wanted, target)?;
-            put_all(&wanted, target)?;
-        }
-        Listing::Forbidden(why) => {
-            target.warnings.show(format!("leaves out any search indexes: {why}"));
-            target.note_indexes(|lost| lost.has_unnamed = true)?;
-        }
-        Listing::Absent => (),
-    }
-    Ok(())
+    let Listing::Shown(wanted) = listing else { return Ok(()) };
+    // A follower that was fenced off stops here.
+    target.verify()?;
+    check(&wanted, target)?;
+    keep_only(&wanted, target)?;
+    put_all(&wanted, target)
 }
 
 /// Asks the source for the indexes and definitions that its snapshot does not reveal. If they have
-/// changed since, the stream repeats that. Returns whether the source has listed its indexes.
+/// changed since, the stream repeats that.
 ///
 /// It always asks, because a record of an unknown module may hide indexes too.
-pub(super) fn complete(found: &mut Vec<Index>, shard: &Shard) -> bool {
-    let listing = shard.contact().and_then(|mut it| indexes::list(&mut it.connection));
-    let Ok(Listing::Shown(listed)) = listing else { return false };
+pub(super) fn complete(found: &mut Vec<Index>, shard: &Shard) {
+    let Some(listed) = listed(shard) else { return };
+    found.retain(|index| !index.is_unnamed());
     for index in listed {
         match found.iter_mut().find(|it| it.name == index.name) {
             None => found.push(index),
-            Some(known) if known.definition.is_err() => *known = index,
+            Some(known) if known.definition == Err(UNDECODED.to_owned()) => *known = index,
             Some(_) => (),
         }
     }
-    true
 }
 
-/// A sentence for each index of the source that the target lacks. One of the same name counts as
-/// its copy, because it was made by hand.
+/// A sentence for each index of the source that the target lacks, unless the cutover skips it. One
+/// of the same name counts as its copy, because it was made by hand.
 pub(super) fn losses(target: &mut Target) -> io::Result<Vec<String>> {
-    let LostIndexes { mut names, has_unnamed } = target.checkpoint().lost_indexes.clone();
+    let mut names = target.checkpoint().lost_indexes.names.clone();
+    names.retain(|name| !target.skips.has(name));
     if !names.is_empty() {
         for index in target.retry(indexes::list)?.into_known() {
             names.remove(&shown(&index.name));
         }
     }
-    let named = names.iter().map(|name| format!("the target lacks the index \"{name}\""));
-    let unnamed = "the source may have search indexes that it has not named to the follower";
-    Ok(named.chain(has_unnamed.then(|| unnamed.to_owned())).collect())
+    let sentence = |name: &String| match name.as_str() {
+        UNNAMED => {
+            "the source may have search indexes that it has not named to the follower".into()
+        }
+        _ => format!("the target lacks the index \"{name}\""),
+    };
+    Ok(names.iter().map(sentence).collect())
+}
+
+/// The indexes of a shard, if it names them.
+fn listed(shard: &Shard) -> Option<Vec<Index>> {
+    let listing = shard.contact().and_then(|mut it| indexes::list_of_source(&mut it.connection));
+    let Ok(Listing::Shown(listed)) = listing else { return None };
+    (!listed.iter().any(Index::is_unnamed)).then_some(listed)
+}
+
+fn is_lost(name: &[u8], target: &Target) -> bool {
+    target.checkpoint().lost_indexes.names.contains(&shown(name))
+}
+
+/// Follows a change of an index. If that is left out from now on, its copy must not stay.
+fn change_to(index: &Index, target: &mut Target) -> io::Result<()> {
+    if index.definition.is_err() && !is_lost(&index.name, target) {
+        check(slice::from_ref(index), target)?;
+        remove(&index.name, false, target)?;
+    }
+    put(index, target)
 }
 
 fn put(index: &Index, target: &mut Target) -> io::Result<()> {
     let refusal = attempt(target, |connection| indexes::replace(connection, index))?;
-    let refused = refusal.err().and_then(|why| Index::left_out(&index.name, &why).warning());
-    let Some(warning) = refused.or_else(|| index.warning()) else {
+    let index = refusal.map_or_else(|why| Index::left_out(&index.name, &why), |()| index.clone());
+    let Some(warning) = index.warning() else {
         return target.note_indexes(|lost| _ = lost.names.remove(&shown(&index.name)));
     };
+    check(slice::from_ref(&index), target)?;
     target.note_indexes(|lost| _ = lost.names.insert(shown(&index.name)))?;
     target.warnings.show(warning);
     Ok(())

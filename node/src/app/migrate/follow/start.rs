@@ -9,7 +9,7 @@ use super::applier::Applier;
 use super::marker::Marker;
 use super::scan::Scanner;
 use super::target::Target;
-use super::{Copier, Follow, RESYNC, receiver};
+use super::{Copier, Follow, RESYNC, indexes, receiver};
 use crate::app::migrate::checkpoint::Checkpoint;
 use crate::app::migrate::source::Source;
 
@@ -109,7 +109,7 @@ impl<'a> Start<'a> {
     fn appliers(&self, target: &mut Target) -> io::Result<Vec<Box<dyn Copier>>> {
         let folder = self.wanted.spool_dir.clone().unwrap_or_else(std::env::temp_dir);
         let start = |at, from: Option<&Checkpoint>| {
-            let position = self.resumed(from).and_then(|it| it.position(at).cloned());
+            let position = self.resumed(from).and_then(|it| it.resumable(at).cloned());
             Applier::start(self.source, at, position, self.beginning, &folder)
         };
         let appliers = (0..self.source.shards.len()).map(|at| start(at, self.old.as_ref()));
@@ -119,9 +119,10 @@ impl<'a> Start<'a> {
         let taken = Some(target.checkpoint());
         for (at, applier) in appliers.iter_mut().enumerate() {
             // Another follower may have been at work until now.
-            if target.checkpoint().position(at) != applier.first_position() {
+            if target.checkpoint().resumable(at) != applier.first_position() {
                 *applier = start(at, taken)?;
             }
+            applier.adopt_stale_keys(target.checkpoint());
         }
         receiver::announce(self.source);
         Ok(appliers.into_iter().map(|it| Box::new(it) as _).collect())
@@ -130,6 +131,7 @@ impl<'a> Start<'a> {
     fn scanners(&self, target: &mut Target) -> io::Result<Vec<Box<dyn Copier>>> {
         let start = |at| Scanner::start(self.source, at, self.beginning, target);
         let scanners = (0..self.source.shards.len()).map(start).collect::<io::Result<Vec<_>>>()?;
+        self.source.shards.iter().try_for_each(|shard| indexes::check_shard(shard, target))?;
         self.claim(target, true)?;
         if self.wanted.spool_dir.is_some() {
             eprintln!("Warning: --spool-dir is not used, because a scan needs no files");

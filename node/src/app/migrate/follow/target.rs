@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::thread::sleep;
 
+use driftless::documents;
 use driftless_core::ids::KEYSPACES;
 
 use super::RESYNC;
 use super::indexes::Warnings;
 use super::nodes::Nodes;
 use super::write::{Write, cannot_apply, describe, is_skipped_by_replicas};
-use crate::app::migrate::checkpoint::{Checkpoint, KEY, LostIndexes, Position, is_temporary};
+use crate::app::indexes::Skips;
+use crate::app::migrate::checkpoint::{
+    Checkpoint, KEY, LostIndexes, Position, StaleKeys, is_temporary,
+};
 use crate::app::migrate::{RETRY, Server, is_transient};
 use crate::app::replay::{self, Words};
 use crate::app::resp::{Answer, Connection, unexpected};
@@ -34,6 +38,9 @@ pub(super) struct Target {
     /// ring.
     pub(super) keeps_marker: bool,
     pub(super) warnings: Warnings,
+    pub(super) skips: Skips,
+    /// The offsets behind the writes of documents that have failed here, though not in the source.
+    pub(super) failed_documents: BTreeSet<u64>,
 }
 
 /// The fate of a transaction.
@@ -47,7 +54,7 @@ enum Fate {
 }
 
 impl Target {
-    pub(super) fn open(server: &Server) -> io::Result<Self> {
+    pub(super) fn open(server: &Server, skips: Skips) -> io::Result<Self> {
         let mut nodes = Nodes::new(server);
         let connection = nodes.connect().and_then(|mut it| nodes.learn(&mut it).map(|()| it));
         let connection = connection.map_err(|error| server.blame("target", &error))?;
@@ -61,6 +68,8 @@ impl Target {
             has_begun: false,
             keeps_marker: true,
             warnings: Warnings::default(),
+            skips,
+            failed_documents: BTreeSet::new(),
         })
     }
 
@@ -161,6 +170,14 @@ impl Target {
         self.checkpoint.uncopied.insert(shard, names);
     }
 
+    /// Notes the keys of a shard that wait for a copy, with the next commit.
+    pub(super) fn note_stale(&mut self, shard: usize, keys: Option<StaleKeys>) {
+        match keys {
+            Some(keys) => self.checkpoint.stale.insert(shard, keys),
+            None => self.checkpoint.stale.remove(&shard),
+        };
+    }
+
     /// Changes the list of lost indexes, at once if the target has a checkpoint.
     pub(super) fn note_indexes(&mut self, change: impl FnOnce(&mut LostIndexes)) -> io::Result<()> {
         let mut next = self.checkpoint.clone();
@@ -256,6 +273,10 @@ impl Target {
                 let command = describe(write);
                 eprintln!("Warning: skipped {command}, as a replica does: {why}");
                 next.skipped.add(command);
+            } else if let Some(end) = write.end
+                && documents::keys(&replay::borrowed(&write.words)).is_some()
+            {
+                self.failed_documents.insert(end);
             } else if why.starts_with("ERR no such key") && is_temporary(&write.words[1]) {
                 // All fields of a large hash have expired before its rename.
             } else {

@@ -104,7 +104,11 @@ impl Step {
             ),
             b"MULTI" | b"EXEC" => Self::Transaction(name == b"MULTI"),
             b"FLUSHALL" | b"FLUSHDB" => Self::Flush(name == b"FLUSHALL"),
-            b"FUNCTION" | b"SCRIPT" => Self::Shared(repeatable(&name, words)),
+            b"FUNCTION" | b"SCRIPT" => {
+                let adapted = Postponed::default().adapt(words);
+                let adapted = adapted.as_ref().map(replay::borrowed);
+                Self::Shared(repeatable(&name, adapted.as_deref().unwrap_or(words)))
+            }
             b"RESTORE-ASKING" | b"TRIMSLOTS" | b"CLUSTER" => return Err(MOVING.to_owned()),
             _ if keyspace >= KEYSPACES.into() => return Err(replay::no_keyspace(keyspace)),
             _ => {

@@ -22,12 +22,13 @@ use crate::check::model::permissions::{Denial, User};
 use crate::generate::{Command, script, spec_of};
 
 /// The rows by the codes that stand for them in a log: the FNV-1a hashes of their names. A
-/// command that release 0.3 has revised has the complement too.
+/// command that a release has revised has the complement too.
 static CODES: LazyLock<BTreeMap<u32, &'static Spec>> = LazyLock::new(|| {
     let codes = command::every().map(|spec| (code_of(spec.name), spec));
     let mut codes: BTreeMap<_, _> =
         codes.flat_map(|(code, spec)| [(code, spec), (!code, spec)]).collect();
     codes.insert(code_of(RESTORE_MODULE), codes[&code_of("restore")]);
+    codes.insert(code_of("restore 0.8"), codes[&code_of("restore")]);
     codes
 });
 

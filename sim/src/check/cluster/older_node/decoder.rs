@@ -20,7 +20,8 @@ static COMMANDS: LazyLock<BTreeMap<u32, (&str, u8)>> = LazyLock::new(|| {
         names.split(' ').map(move |name| (code_of(name.as_bytes()), (name, level)))
     });
     // RESTORE of a document has this code in a log, and this name in a call across partitions.
-    rows.chain([(code_of(b"restore module"), ("restore module", 16))]).collect()
+    let unlisted = [("restore module", 16), ("restore 0.8", 17)];
+    rows.chain(unlisted.map(|row| (code_of(row.0.as_bytes()), row))).collect()
 });
 
 /// Describes the part that a node cannot read.
@@ -176,7 +177,7 @@ impl Decoder {
         let (name, level) = COMMANDS
             .get(&code)
             .copied()
-            .or_else(|| COMMANDS.get(&!code).map(|(name, _)| (*name, 12)))
+            .or_else(|| COMMANDS.get(&!code).map(|(name, _)| (*name, level_of_revision(name))))
             .ok_or_else(|| Unreadable(format!("no level has command {code:#x}")))?;
         // Logged commands are well-formed, so an option that begins with IF is a comparison.
         let compares = |word: &&[u8]| word.to_ascii_lowercase().starts_with(b"if");
@@ -256,7 +257,12 @@ impl Decoder {
         }
         while let Some(head) = words.split_off_first() {
             self.whole(formats::QUEUED, head)?;
-            self.command(words.split_off(..number(&head[1..5])).ok_or(Malformed)?)?;
+            let command = words.split_off(..number(&head[1..5])).ok_or(Malformed)?;
+            if head[0] >= 128 {
+                let name = String::from_utf8_lossy(command.first().ok_or(Malformed)?);
+                self.knows(Some(level_of_revision(&name)), format_args!("revised {name}"))?;
+            }
+            self.command(command)?;
         }
         Ok(())
     }
@@ -274,6 +280,11 @@ impl From<Malformed> for Unreadable {
     fn from(_: Malformed) -> Self {
         Self("no level has these fields".into())
     }
+}
+
+/// The level of a command's second edition.
+fn level_of_revision(name: &str) -> u8 {
+    if name.to_ascii_lowercase().starts_with("json.") { 17 } else { 12 }
 }
 
 fn number(bytes: &[u8]) -> usize {

@@ -165,6 +165,7 @@ const ACTIONS: &[Variant] = &[
     ([11, 11], 13, CALLED_COMMAND), // Formed
     ([12, 13], 14, CALLED_COMMAND), // Derive, Replace
     ([14, 14], 14, CALLED_WORDS),
+    ([128, 129], 17, CALLED_COMMAND), // Run and Try, by the rules of 0.8
 ];
 const CALLED_COMMAND: Format = &[Fixed(2), Within(&[Command])];
 const CALLED_WORDS: Format = &[Fixed(2), Bytes];
@@ -261,7 +262,10 @@ pub(super) const QUEUED: Format = &[
         &[([0, 15], 0, &[]), ([128, 143], 12, &[]), ([64, 79], 14, &[]), ([192, 207], 14, &[])],
     ),
     Fixed(4),
-    IfAny(&[OneOf("mark of an option", &[([1, 1], 7, &[]), ([2, 2], 14, &[]), ([3, 3], 16, &[])])]),
+    IfAny(&[OneOf(
+        "mark of an option",
+        &[([1, 1], 7, &[]), ([2, 2], 14, &[]), ([3, 3], 16, &[]), ([4, 4], 17, &[])],
+    )]),
 ];
 /// The state of a watched key.
 pub(super) const WATCHED: Format =

@@ -83,7 +83,7 @@ impl Wait {
         let mut buffer = ArgsBuffer::default();
         let asked @ Asked { args, keyspace, proto, .. } = self.on_behalf(number, &mut buffer);
         if self.homes.is_across {
-            let words = Collected::of(keyspace, &args).finish();
+            let words = Collected::of(keyspace, &args, context.ring.level()).finish();
             return across::send((asked.ticket, proto), &words, router, partitions, context);
         }
         router.ask(self.homes.awaited[0], &asked, 0, &args, partitions, context);

@@ -9,7 +9,7 @@ use driftless_core::ids::KEYSPACES;
 use super::backlog::Backlog;
 use super::pacer::Pacer;
 use super::replacement;
-use crate::app::indexes::{Listing, list};
+use crate::app::indexes::{Listing, list_of_source};
 use crate::app::migrate::checkpoint::Position;
 use crate::app::migrate::contents::{databases, libraries};
 use crate::app::migrate::follow::applier::share;
@@ -479,7 +479,7 @@ impl Mirror {
     fn copy_indexes(&self, target: &mut Target) -> io::Result<()> {
         let mut wanted = Listing::Absent;
         for shard in &self.source.shards {
-            let found = shard.contact().and_then(|mut it| list(&mut it.connection));
+            let found = shard.contact().and_then(|mut it| list_of_source(&mut it.connection));
             wanted = wanted.plus(found.map_err(|error| self.blame(&error))?);
         }
         indexes::mirror(wanted, target)

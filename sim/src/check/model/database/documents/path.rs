@@ -96,7 +96,7 @@ impl Step {
                 names.iter().filter_map(|name| members.keys().position(|it| it == name)).collect()
             }
             (Self::Indexes(indexes), Json::Array(_)) => {
-                let positions = indexes.iter().filter_map(|at| from_start(*at).try_into().ok());
+                let positions = indexes.iter().map(|at| from_start(*at).max(0) as usize);
                 positions.filter(|at| all.contains(at)).collect()
             }
             (Self::Slice { start, end, stride }, Json::Array(_)) => {
@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
     }
 
     fn name(&mut self) -> Option<String> {
-        let name = self.until(|it| it <= ' ' || r#".[]()<>=!&|,'"*+\"#.contains(it));
+        let name = self.until(|it| it <= ' ' || r#".[]()<>=!&|,'"*\"#.contains(it));
         (!name.is_empty()).then(|| name.into())
     }
 

@@ -111,6 +111,7 @@ fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let start = args.integer()?;
     let stop = args.integer()?;
     change_arrays((name, &path), keys, |elements| {
+        let stop = stop.max(-(elements.len() as i64));
         *elements = elements[positions(start, stop, elements.len())].to_vec();
         Ok(Answer::count(elements.len()))
     })
