@@ -3,13 +3,14 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use driftless_tests::cluster::{Cluster, binary};
+use driftless_tests::cluster::Cluster;
 use driftless_tests::info::connect;
 use redis::cmd;
 
 use crate::Failure;
+use crate::harness::Program;
 use crate::redis_server::{RedisServer, version_of};
 use crate::restart::{PATIENCE, time_to_serve};
 use crate::table::{Table, goal};
@@ -44,9 +45,8 @@ pub(crate) struct FirstLoad {
     /// Loads by each server, of which the median counts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,
-    /// The program to measure [default: that of this build]
-    #[arg(long)]
-    program: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) program: Program,
 }
 
 pub(crate) fn run(&FirstLoad { keys, rounds, ref program }: &FirstLoad) -> Result<(), Failure> {
@@ -56,7 +56,7 @@ pub(crate) fn run(&FirstLoad { keys, rounds, ref program }: &FirstLoad) -> Resul
     let dir = place.data_dir(0);
     fs::create_dir_all(&dir)?;
     let (dump, own) = (dir.join("dump.rdb"), dir.join("redis-server"));
-    symlink(program.as_deref().unwrap_or_else(|| binary()).canonicalize()?, &own)?;
+    symlink(program.path().canonicalize()?, &own)?;
     let headings = ["               keys", "Redis", "first load", "ratio", "next start", "ratio"];
     let table = Table::new(&headings, KINDS.len() as u64);
     let mut worst: f64 = 0.0;

@@ -193,6 +193,7 @@ impl Command {
             | Self::Regions(regions::Regions { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
+            | Self::FirstLoad(first_load::FirstLoad { program, .. })
             | Self::Proxied(proxied::Proxied { program, .. })
             | Self::Instructions(instructions::Instructions { program, .. })
             | Self::KeyRange(key_range::KeyRange { program, .. })
