@@ -28,8 +28,6 @@ pub struct ModuleType {
     pub id: ModuleId,
     /// The size of the longest text.
     pub(crate) most_bytes: usize,
-    /// The file of Redis's module, without its extension.
-    pub module: &'static str,
     /// The command that returns the text of a key. HTTP and lines show that text as JSON.
     pub reads: &'static str,
     /// Checks a text of unknown origin, and appends it in the form that the store has.

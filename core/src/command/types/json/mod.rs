@@ -29,7 +29,6 @@ pub(super) const TYPE: ModuleType = ModuleType {
     level: Level::RELEASE_0_7,
     id: ModuleId::new(Type::Json.name(), 3),
     most_bytes: work::DOCUMENT_MOST,
-    module: "rejson",
     reads: "JSON.GET",
     comparable: |text, out, floats| {
         driftless_json::sorted(text, out, floats).map_err(|_| Malformed)
