@@ -147,7 +147,7 @@ impl Context<'_> {
         let timing = &self.config.timing;
         let unsent = self.peers.unsent(node) + self.lines.unsent(node) + self.out.sends.len(node.0);
         let allowed = timing.usual_silence().0 + self.config.way_of(unsent as u64).0;
-        let due = self.receipts.heartbeats + 1 + allowed / timing.heartbeat_every.0;
+        let due = self.receipts.heartbeats + 1 + allowed.div_ceil(timing.heartbeat_every.0);
         Some(Share { node, subscribers, number, due })
     }
 

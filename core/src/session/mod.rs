@@ -39,7 +39,7 @@ pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
 pub(crate) use kept::{Form, Kept, Route, Undone, Words};
-pub(crate) use order::{Lane, Order, Unsent};
+pub(crate) use order::{Order, Path, Unsent};
 pub(crate) use parking::Parked;
 pub use recent_errors::RecentError;
 pub(crate) use retries::LOST;

@@ -21,7 +21,7 @@ const KEPT_COMMANDS: usize = 16;
 
 /// A way on which commands keep their order by themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lane {
+pub(crate) enum Path {
     Keys(PartitionId),
     Channels,
 }
@@ -39,9 +39,9 @@ pub(crate) struct Unsent {
 /// The order of one client's commands.
 #[derive(Debug, Default)]
 pub(crate) struct Order {
-    /// The lane of all commands on their way, if further ones may follow them there.
-    pub(crate) lane: Option<Lane>,
-    /// Whether its last commands came in a pipeline across lanes. The next ones are likely to.
+    /// The path of all commands on their way, if further ones may follow them there.
+    pub(crate) path: Option<Path>,
+    /// Whether its last commands came in a pipeline across paths. The next ones are likely to.
     pub(crate) gathers: bool,
     pub(crate) unsent: VecDeque<Unsent>,
     words: Vec<u8>,

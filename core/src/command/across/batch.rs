@@ -223,7 +223,8 @@ impl Batch {
         }
     }
 
-    /// Leaves the last transactions and pipelined commands to later batches, unless they have begun.
+    /// Leaves the last transactions and pipelined commands to later batches, unless they have
+    /// begun.
     pub(crate) fn cut_short(&mut self) {
         let begun = self.transactions.iter().rposition(Execution::has_begun);
         self.transactions.truncate(begun.unwrap_or(0) + 1);

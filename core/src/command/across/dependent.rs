@@ -1,5 +1,6 @@
 //! A [read across partitions](super::read) whose commands need copies of foreign keys, or that
-//! watches keys. The client's engine makes the calls of the coordinator itself, a round in each pass.
+//! watches keys. The client's engine makes the calls of the coordinator itself, a round in each
+//! pass.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;

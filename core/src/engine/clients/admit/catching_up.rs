@@ -2,13 +2,14 @@
 //! pause. So a command waits until a majority of each of its partitions has
 //! [sent its state](crate::engine::clients::everywhere). The command needs those nodes anyway.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::command::Scope;
 use crate::command::spec::flag::ADMIN;
 use crate::context::Context;
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::everywhere::{self, Everywhere};
+use crate::engine::clients::parked::across::participants;
 use crate::engine::clients::route::router::{Router, homes_of};
 use crate::engine::clients::users::Users;
 use crate::ids::{NodeId, PartitionId};
@@ -67,8 +68,8 @@ impl CatchingUp {
             _ => is_admitted && !(client.connection.read_only && command.only_replies()),
         };
         wait_if(self.has_resumed)?;
-        let mut homes =
-            homes_of(spec, args, keyspace, partitioning).chain(command.watched).peekable();
+        let of_keys = homes_of(spec, args, keyspace, partitioning).chain(command.watched);
+        let mut homes = of_keys.chain(further_partitions(command, context)).peekable();
         let lacks_all = self.doubts.len() == partitioning.each_partition().count();
         let is_keyless = homes.peek().is_none();
         let of_keys = homes.filter_map(|id| self.doubts.get(&id));
@@ -87,6 +88,11 @@ impl CatchingUp {
         }
         wait_if(waited.0 % (patience.0 + REFUSES_FOR.0) < patience.0)?;
         Err(Stop::Refuse(Bar::Behind))
+    }
+
+    /// Whether this engine may lack a change of the users.
+    pub(in crate::engine::clients) fn may_lack_users(&self, context: &Context<'_>) -> bool {
+        self.doubts.contains_key(&context.partitioning.first())
     }
 
     /// Holds commands until the next review.
@@ -123,6 +129,22 @@ impl CatchingUp {
             context.sessions.iter_mut().for_each(|(_, client)| client.has_unsure_login = false);
         }
         self.is_behind = !self.doubts.is_empty();
+    }
+}
+
+/// The partitions that a command uses besides those of its own keys.
+fn further_partitions(command: &Offered<'_>, context: &Context<'_>) -> BTreeSet<PartitionId> {
+    let partitioning = context.partitioning;
+    let client = context.sessions.client(command.client).expect("it has just asked");
+    match (command.spec.scope, client.connection.transaction.as_deref()) {
+        (Scope::WriteUsers, _) => [partitioning.first()].into(),
+        (Scope::Publish, _) => [partitioning.partition_of(command.args.at(1))].into(),
+        (Scope::EveryWrite(_) | Scope::EveryRead(_), _) => partitioning.each_partition().collect(),
+        (Scope::Exec, Some(own)) if own.publishes || !own.others.is_empty() => {
+            partitioning.each_partition().collect()
+        }
+        (Scope::Exec, Some(own)) if own.is_across => participants(&own.collected, context),
+        _ => BTreeSet::new(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keeps the order of a connection's commands across partitions.
 //!
 //! **Invariant: a command leaves only once all earlier ones of its connection have their replies,
-//! or it follows them in one lane.** A partition keeps the order of a connection by itself. So a
+//! or it follows them on one path.** A partition keeps the order of a connection by itself. So a
 //! cluster with one partition needs none of this.
 //!
 //! A command of an idle connection leaves at once, unless more are likely to follow. Then those of
@@ -16,7 +16,7 @@ use crate::engine::clients::admit::{Offered, Verdict, wait_if};
 use crate::engine::clients::route::router::partition_of;
 use crate::resp::Args;
 use crate::ring::Ack;
-use crate::session::{Client, Lane};
+use crate::session::{Client, Path};
 
 /// The most commands that are gathered, and their most bytes.
 const MOST_COMMANDS: Size = Size::new(1_024, 5);
@@ -29,8 +29,8 @@ const HARMLESS: [&str; 6] = ["discard", "echo", "multi", "ping", "select", "unwa
 pub(in crate::engine::clients) struct Way {
     /// Whether it has to follow the earlier commands.
     is_ordered: bool,
-    /// The lane in which it needs no wait for that.
-    lane: Option<Lane>,
+    /// The path on which it needs no wait for that.
+    path: Option<Path>,
     /// Whether it can be part of a pipeline.
     may_gather: bool,
 }
@@ -50,7 +50,7 @@ impl Way {
         if uses_no_partition || command.eventual.is_some() || connection.in_cluster_mode {
             return Self::default();
         }
-        let lane = lane_of(command, client, context);
+        let path = path_of(command, client, context);
         let ack = connection.ack.unwrap_or(context.ring.settings().ack[usize::from(keyspace.0)]);
         let is_relaxed = connection.read_only || ack == Ack::Local;
         let may_gather =
@@ -58,11 +58,11 @@ impl Way {
         // Independent requests share the connections of doors.
         let is_shared = connection.within || connection.is_of_node;
         let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
-        let crosses = lane.is_none() && (!is_split || context.ring.has_atomic_multi_key());
+        let crosses = path.is_none() && (!is_split || context.ring.has_atomic_multi_key());
         let is_ordered = orders_pipelines && !is_relaxed && !is_shared
             || may_gather && crosses
             || may_be_handed_back(spec, client);
-        Self { is_ordered, lane, may_gather }
+        Self { is_ordered, path, may_gather }
     }
 
     /// Its command is admitted. Returns whether it waits with the others of this turn.
@@ -70,9 +70,9 @@ impl Way {
     pub(in crate::engine::clients) fn enter(self, client: &mut Client) -> bool {
         let is_idle = client.pending() == 0;
         let order = &mut client.order;
-        let begins = self.is_ordered && is_idle && (order.gathers || self.lane.is_none());
+        let begins = self.is_ordered && is_idle && (order.gathers || self.path.is_none());
         if self.is_ordered || is_idle {
-            order.lane = self.lane;
+            order.path = self.path;
         }
         self.may_gather && (begins || !order.unsent.is_empty())
     }
@@ -114,7 +114,7 @@ fn has_to_wait(command: &Offered<'_>, way: Way, context: &mut Context<'_>) -> bo
         let is_harmless = command.queues && !is_login || HARMLESS.contains(&command.spec.name);
         return order.has_begun || !(way.may_gather && fits || is_harmless);
     }
-    let follows = way.lane.is_some() && way.lane == order.lane;
+    let follows = way.path.is_some() && way.path == order.path;
     let waits = way.is_ordered && !is_idle && !follows;
     order.gathers |= waits && way.may_gather;
     waits
@@ -122,19 +122,19 @@ fn has_to_wait(command: &Offered<'_>, way: Way, context: &mut Context<'_>) -> bo
 
 /// `None` if the command uses several partitions, or may turn out to.
 #[inline(always)]
-fn lane_of(command: &Offered<'_>, client: &Client, context: &Context<'_>) -> Option<Lane> {
+fn path_of(command: &Offered<'_>, client: &Client, context: &Context<'_>) -> Option<Path> {
     let Offered { spec, args, keyspace, home, .. } = *command;
     match spec.scope {
-        _ if spec.is_plain => home.map(Lane::Keys),
-        _ if spec.has(PUBSUB) => Some(Lane::Channels),
+        _ if spec.is_plain => home.map(Path::Keys),
+        _ if spec.has(PUBSUB) => Some(Path::Channels),
         Scope::Exec => {
             let own = client.connection.transaction.as_deref()?;
             let is_plain = !own.is_across && !own.has_script && own.others.is_empty();
-            own.partition.filter(|_| is_plain).map(Lane::Keys)
+            own.partition.filter(|_| is_plain).map(Path::Keys)
         }
         _ if spec.runs_script() || spec.id == WATCH || !command::may_join(spec) => None,
         _ if spec.waits_for_element() || spec.wait_for_entries(args).is_some() => None,
-        _ => partition_of(spec, args, keyspace, context.partitioning).ok()?.map(Lane::Keys),
+        _ => partition_of(spec, args, keyspace, context.partitioning).ok()?.map(Path::Keys),
     }
 }
 

@@ -188,10 +188,14 @@ impl Everywhere {
         let link = self.links.entry(Way::Node(peer.node)).or_default();
         if link.life != peer.life {
             self.serial += 1;
+            let is_first = link.life == Life(0);
             link.life = peer.life;
             link.wanted = self.serial;
-            // It sends its own state unasked. So a cluster without any needs no message.
-            if !has_state {
+            if is_first {
+                // This engine has just started, and cannot know whether the cluster has any state.
+                link.resumed = self.serial;
+            } else if !has_state {
+                // It sends its own state unasked. So a cluster without any needs no message.
                 link.confirmed = self.serial;
                 link.is_broken = false;
             }

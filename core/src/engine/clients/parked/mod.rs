@@ -71,8 +71,8 @@ pub(super) struct Parts<'a> {
 }
 
 impl ParkedCommands {
-    /// Resumes a command whose reply was caught, and gives that to its owner. Returns the reply to a
-    /// unit of a pipeline.
+    /// Resumes a command whose reply was caught, and gives that to its owner. Returns the reply to
+    /// a unit of a pipeline.
     pub(super) fn take_reply<'r>(
         &mut self,
         ticket: Ticket,

@@ -1,8 +1,8 @@
 //! Sends the [gathered](crate::engine::clients::admit::order) commands of a client, one unit after
 //! the other.
 //!
-//! A *stretch* is a longest sequence of commands that only read, or that lie in one partition. A few
-//! stretches are a unit each. Many travel as one *run*: a transaction at the coordinator.
+//! A *stretch* is a longest sequence of commands that only read, or that lie in one partition. A
+//! few stretches are a unit each. Many travel as one *run*: a transaction at the coordinator.
 //!
 //! **Invariant: a unit leaves only once all earlier commands of its client have their replies.**
 //!
@@ -21,7 +21,7 @@ use crate::message::{Agreed, Manner};
 use crate::replica::forwarding::NO_LEADER;
 use crate::resp::{Args, ArgsBuffer, Value, decode};
 use crate::ring::Level;
-use crate::session::{LOST, Lane, Order, Parked, Unsent};
+use crate::session::{LOST, Order, Parked, Path, Unsent};
 
 /// Beyond this many stretches, or this many commits for them, a run is quicker.
 const MOST_STRETCHES: usize = 4;
@@ -63,10 +63,10 @@ impl Need {
         }
     }
 
-    fn lane(self) -> Option<Lane> {
+    fn path(self) -> Option<Path> {
         match self {
-            Self::Read(home) | Self::Write(home) => home.map(Lane::Keys),
-            Self::Publish => Some(Lane::Channels),
+            Self::Read(home) | Self::Write(home) => home.map(Path::Keys),
+            Self::Publish => Some(Path::Channels),
             Self::Script(_) | Self::Trial => None,
         }
     }
@@ -190,9 +190,9 @@ impl Clients {
             (Unit::Exec(_), _) if context.ring.level() < Level::RELEASE_0_8 => (Unit::Ordinary, 1),
             first => first,
         };
-        order.lane = needs[0].lane().filter(|_| unit == Unit::Ordinary);
+        order.path = needs[0].path().filter(|_| unit == Unit::Ordinary);
         if !core::mem::replace(&mut order.has_begun, true) {
-            order.gathers = order.lane.is_none() && len > 1 || len < order.unsent.len();
+            order.gathers = order.path.is_none() && len > 1 || len < order.unsent.len();
         }
         let is_late = |home| {
             let vacant = self.router.vacant_since.get(&home).copied().unwrap_or(order.since);

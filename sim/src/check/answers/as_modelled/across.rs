@@ -1,5 +1,5 @@
-//! Judges the reply to a transaction across partitions, or to a command of a run, once its participants have logged their
-//! pieces.
+//! Judges the reply to a transaction across partitions, or to a command of a run, once its
+//! participants have logged their pieces.
 //!
 //! The model runs the commands of the client on the union of the locked keys. It begins at some
 //! write of each piece, since a batch has several transactions. It must give the client's reply,

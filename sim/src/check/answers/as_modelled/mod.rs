@@ -139,7 +139,8 @@ pub(crate) struct AsModelled {
     drift_ppm: u64,
     may_be_full: bool,
     has_eventual: bool,
-    /// The last turn of an engine below the level of release 0.8, and whether any has had that level.
+    /// The last turn of an engine below the level of release 0.8, and whether any has had that
+    /// level.
     below_level_at: Option<Moment>,
     has_risen: bool,
     /// Whether `atomic-multi-key` has ever been off.

@@ -1,9 +1,10 @@
 //! **`QueryEqualsScan`**: the reply to a command on an index is that of
 //! [a scan of the model](crate::check::model::search), in all partitions.
 //!
-//! Each partition shows a state that it had while the client waited, so the reply has each write that
-//! was acknowledged before. The hits of FT.SEARCH show one moment in all partitions. A transaction
-//! across partitions is acknowledged while it still has its locks, so no state before their end counts.
+//! Each partition shows a state that it had while the client waited, so the reply has each write
+//! that was acknowledged before. The hits of FT.SEARCH show one moment in all partitions. A
+//! transaction across partitions is acknowledged while it still has its locks, so no state before
+//! their end counts.
 //!
 //! Finds: `QueryPassesNotedKeys`, `SearchSkipsFailedPartition`.
 
