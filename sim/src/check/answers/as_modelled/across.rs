@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use driftless_core::PartitionId;
+use driftless_core::command::Scope;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::resp::{Value, decode};
 
@@ -151,7 +152,9 @@ impl Search<'_> {
 
     fn is_read_at_one_moment(&mut self) -> bool {
         let Reply { work, span: [sent, answered], way, .. } = self.reply;
-        let is_read = work.requests.iter().all(|it| it.names_its_keys() && !it.spec.has(WRITE));
+        let has_known_keys =
+            |it: &Request| it.names_its_keys() || matches!(it.spec.scope, Scope::EveryRead(_));
+        let is_read = work.requests.iter().all(|it| has_known_keys(it) && !it.spec.has(WRITE));
         let logs = self.logs.values().filter(|log| is_read && !log.steps.is_empty());
         let changes = logs.clone().flat_map(|log| &log.steps[log.steps_since(*sent)]);
         let moments: BTreeSet<_> = changes.map(|(at, _)| *at.max(sent)).collect();
