@@ -132,7 +132,7 @@ impl Policy {
     }
 
     /// Whether it has to know when or how often keys were used.
-    pub(crate) fn needs_accesses(self) -> bool {
+    pub fn needs_accesses(self) -> bool {
         self.is_lfu() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
     }
 }

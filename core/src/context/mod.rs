@@ -41,7 +41,7 @@ use crate::raft;
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
 use crate::rng::Chance;
-use crate::session::{ENGINE, Sessions, UNCOUNTED_READ};
+use crate::session::{ENGINE, REREAD, Sessions};
 use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
@@ -450,7 +450,7 @@ impl Context<'_> {
     /// Counts the hits and misses of a read, if a user of this node has asked for it.
     #[inline(always)]
     pub(crate) fn count_lookups(&mut self, origin: Origin, (hits, misses): (u64, u64)) {
-        if origin.ticket().is_some_and(|ticket| ticket.part != UNCOUNTED_READ) {
+        if origin.ticket().is_some_and(|ticket| ticket.part < REREAD) {
             self.counts.hits += hits;
             self.counts.misses += misses;
         }

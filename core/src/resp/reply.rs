@@ -106,6 +106,9 @@ impl DerefMut for Bounded<'_> {
 }
 
 impl<'a> Reply<'a> {
+    /// The start of the error for an answer that outgrows its bound.
+    pub(crate) const TOO_LONG: &'static str = "ERR the answer would have more than";
+
     /// Appends the answer to `out`.
     #[inline]
     pub fn new(out: &'a mut Vec<u8>, proto: Proto) -> Self {
@@ -167,7 +170,7 @@ impl<'a> Reply<'a> {
         self.out = Some(out);
         self.end = 0;
         let most = Size(self.most);
-        self.error_format(format_args!("ERR the answer would have more than {most}"));
+        self.error_format(format_args!("{} {most}", Self::TOO_LONG));
     }
 
     /// Whether the answer has outgrown the bound. A long loop can stop then.

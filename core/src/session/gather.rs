@@ -70,9 +70,14 @@ impl Gather {
         self.is_apart = true;
     }
 
+    fn unmarked(&self, part: u16) -> u16 {
+        if self.is_apart { part & !super::REREAD } else { part }
+    }
+
     /// Divides a part that has no answer yet. `shares` has a number from 0 on for each of its keys.
     /// Returns the part of each share.
     pub(crate) fn divide(&mut self, part: u16, shares: &[u16]) -> Vec<u16> {
+        let part = self.unmarked(part);
         assert_eq!(self.parts[usize::from(part)], 0..0, "an answered part is not asked again");
         let first_new = self.parts.len();
         let added = shares.iter().copied().max().unwrap_or(0);
@@ -88,6 +93,7 @@ impl Gather {
 
     /// Takes the answer to a part. Returns its length.
     pub(crate) fn add(&mut self, number: u16, write: impl FnOnce(&mut Vec<u8>)) -> usize {
+        let number = self.unmarked(number);
         let part = &mut self.parts[usize::from(number)];
         assert_eq!(*part, 0..0, "a part is answered once");
         let start = self.bytes.len();

@@ -47,7 +47,7 @@ pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES, NO_ROOM};
 pub(crate) use sender::{ENGINE, Sender};
 pub use standing::Standing;
 pub use tally::AcrossCounts;
-pub(crate) use tally::{Slow, UNCOUNTED_READ};
+pub(crate) use tally::{REREAD, Slow, UNCOUNTED_READ};
 
 use channels::Channels;
 use crossings::Crossings;

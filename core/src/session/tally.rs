@@ -14,6 +14,8 @@ use crate::time::{Instant, Span};
 /// The part in the ticket of a read whose hits and misses do not count. The ticket reaches the
 /// engine that counts them. The node's own reads have one key, so they have no other parts.
 pub(crate) const UNCOUNTED_READ: u16 = u16::MAX;
+/// This bit marks a part that is read again. It does not count either.
+pub(crate) const REREAD: u16 = 1 << 15;
 
 /// Time between two measurements of the command rate.
 const RATE_EVERY: Span = Span::millis(1_000);

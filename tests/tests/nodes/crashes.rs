@@ -260,7 +260,7 @@ fn a_node_of_another_cluster_with_the_same_settings_is_refused() {
 #[test]
 fn a_drained_node_waits_several_seconds_for_its_clients() {
     let mut cluster = Cluster::start(1, &[]);
-    let drained = cluster.join(&[]);
+    let drained = cluster.join(&["--withhold-moving=false"]);
     ring::settled(&cluster, 0);
     let epoch = ring::change(&cluster, &["drain", "2"]).epoch();
     until("it knows", || (ring::Layout::at(&cluster, drained).epoch() >= epoch).then_some(()));

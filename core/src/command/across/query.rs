@@ -35,19 +35,18 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
     }
     let rules = Some(envelope.rules).filter(|rules| !rules.is_empty());
     let user = rules.map(|rules| User::parse(rules).unwrap_or_else(|_| User::nobody()));
-    let mut inquiry = match probe.inquiry.take() {
-        Some(inquiry) => inquiry,
-        None => {
-            let terms = rounds.terms;
-            let mut new = match Inquiry::begin(spec, &args, terms.partitioning, proto, terms.most) {
-                Ok(new) => new,
-                Err(reply) => return Some(Pending::Ready(reply)),
-            };
-            if user.is_some() {
-                new.identify_first();
-            }
-            new.into()
+    let mut inquiry = if let Some(inquiry) = probe.inquiry.take() {
+        inquiry
+    } else {
+        let terms = rounds.terms;
+        let mut new = match Inquiry::begin(spec, &args, terms.partitioning, proto, terms.most) {
+            Ok(new) => new,
+            Err(reply) => return Some(Pending::Ready(reply)),
+        };
+        if user.is_some() {
+            new.identify_first();
         }
+        new.into()
     };
     loop {
         let ask = |rounds: &mut Rounds| {

@@ -30,6 +30,8 @@ use crate::time::Span;
 
 /// With more reads than this in a pass, each partition gets all its calls in one read.
 const MOST_PARTS: usize = 1 << 14;
+/// The bytes of a command that is copied for each partition without a look at the result limit.
+const MOST_COPIED: usize = 1 << 10;
 
 /// What a read needs next.
 #[derive(Debug)]
@@ -120,7 +122,7 @@ impl Parts {
         let mut homes = keys_of(spec, args, keyspace).map(|key| partitioning.home_of(key));
         let start = self.all.len();
         let rule = match spec.scope {
-            Scope::EveryRead(how) if may_join(spec) => {
+            Scope::EveryRead(how) if may_join(spec) && args.encoded_len() <= MOST_COPIED => {
                 every.for_each(|id| self.add(place(id), row, whole()));
                 Some((how, Vec::new()))
             }
@@ -139,7 +141,9 @@ impl Parts {
                 for (part, same) in keys.chunk_by(|one, next| one.0 == next.0).enumerate() {
                     let places = [0].into_iter().chain(same.iter().map(|key| key.1));
                     self.add(place(same[0].0), row, places.map(|at| args.at(at)));
-                    same.iter().for_each(|key| order[key.1 - 1] = part);
+                    for key in same {
+                        order[key.1 - 1] = part;
+                    }
                 }
                 Some((how, order))
             }

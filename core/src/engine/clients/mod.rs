@@ -384,6 +384,11 @@ impl Clients {
                 }
             }
             _ if across::crosses(asked, context) => {
+                let is_copied = matches!(asked.spec.scope, Scope::EveryRead(_));
+                let copies = context.partitioning.each_partition();
+                if is_copied && route::router::refuses_copies(asked, copies.count(), context) {
+                    return;
+                }
                 let alone = Collected::of(asked.keyspace, &asked.args, context.ring.level());
                 self.parked.submitter.submit(asked, alone, context);
             }

@@ -110,7 +110,9 @@ fn noloop_hides_own_writes_on_any_engine() {
     let mut node = Node::new();
     node.ask(0, "HELLO 3");
     assert_eq!(node.ask(0, "CLIENT TRACKING ON BCAST NOLOOP"), "+OK\r\n");
-    assert_eq!(node.ask(0, "MSET a 1 b 1 c 1 d 1"), "+OK\r\n");
+    for key in ["a", "b", "c", "d"] {
+        assert_eq!(node.ask(0, &format!("SET {key} 1")), "+OK\r\n");
+    }
     node.ask(1, "MSET a 2 b 2 c 2 d 2");
     assert_eq!(heard(&mut node, 0, 0).matches("$1\r\n").count(), 4);
 }

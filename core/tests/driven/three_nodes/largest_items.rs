@@ -220,5 +220,8 @@ fn reads_that_repeat_a_key_stay_within_the_share() {
     three.run(1_000 * MS);
     let most = three.nodes[0].engine.books().most_held(Holder::Replies);
     assert!(most < 2 * VALUE, "{most} bytes");
-    assert!(three.answers_to(0, ClientId(20)).starts_with("-TRYAGAIN"));
+    for client in (1..=20).map(ClientId) {
+        let answer = three.answers_to(0, client);
+        assert!(answer.len() > 500_000 || answer.starts_with("-TRYAGAIN"), "{client:?}: {answer}");
+    }
 }

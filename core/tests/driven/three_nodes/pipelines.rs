@@ -85,7 +85,7 @@ fn a_listener_gets_replies_to_its_open_writes_before_it_is_closed() {
     assert_eq!(codes(&mut three, at, "CLIENT TRACKING ON BCAST"), "+OK");
     three.stop((at + 1) % 3);
     three.stop((at + 2) % 3);
-    assert_eq!(codes(&mut three, at, "INCR a; PING"), "-UNKNOWN -UNKNOWN");
+    assert_eq!(codes(&mut three, at, "INCR a; ECHO x"), "-UNKNOWN -UNKNOWN");
     assert!(three.nodes[at].closed.contains(&ClientId(0)));
 }
 

@@ -232,7 +232,8 @@ impl Leader {
             ));
         }
         let cold = kept.iter().filter_map(|(_, (_, name))| Some(((*self.cold.get(name)?)?, name)));
-        let (Some((written, cold)), Some(known)) = (cold.min(), view.known_accesses()) else {
+        let known = view.known_accesses().filter(|_| policy.needs_accesses());
+        let (Some((written, cold)), Some(known)) = (cold.min(), known) else {
             return Ok(());
         };
         let reads = |place: &Place| {

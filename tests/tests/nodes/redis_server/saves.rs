@@ -207,7 +207,7 @@ fn a_save_leaves_the_dump_of_a_volume_that_was_mounted_late() {
     let connection = server.connect();
     dir.shell(&format!("mv driftless beneath; cp -r {}/. .", volume.path("")));
     // The node may also notice the other files first, and stop.
-    assert_ne!(super::ask(connection, "save"), "OK");
+    assert_ne!(ask(connection, "save"), "OK");
     assert_eq!(dir.read("dump.rdb"), volume.read("dump.rdb"));
 }
 

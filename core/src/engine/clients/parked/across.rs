@@ -24,9 +24,9 @@ use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Manner, Ticket};
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::{ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
-use crate::session::{Client, Parked};
+use crate::session::{Client, Parked, REREAD};
 use crate::time::{Instant, Span};
 
 /// A read goes to the coordinator after this many passes with a conflict.
@@ -64,6 +64,8 @@ struct Submission {
     /// The attempts that it has left without the coordinator, and the present one.
     attempts: u32,
     read: Option<Box<ReadAcross>>,
+    /// Whether a pass has left.
+    has_read: bool,
     /// A FLUSHALL that goes on in the eventual partitions.
     flush: Option<StoredCommand>,
 }
@@ -306,6 +308,7 @@ impl Submission {
             send_at: context.now.mono,
             attempts: if writes { 0 } else { MOST_CONFLICTS },
             read: None,
+            has_read: false,
             flush: None,
         }
     }
@@ -348,7 +351,8 @@ impl Submission {
         let gather = context.sessions.split(ticket, Merge::Concat, proto, read.len(), Vec::new());
         gather.expect("its client is connected").keep_apart(most);
         let agreed = Agreed { manner: Manner::Dated, ..Agreed::default() };
-        for (number, (part, words)) in (0..).zip(read.pass()) {
+        let first_number = if core::mem::replace(&mut self.has_read, true) { REREAD } else { 0 };
+        for (number, (part, words)) in (first_number..).zip(read.pass()) {
             let args = buffer.decode(words).expect("it was encoded here");
             let (spec, keyspace, proto) = (part.spec, part.keyspace, part.proto);
             let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
@@ -393,6 +397,15 @@ impl Submission {
                 Pass::Next => self.read = Some(read),
                 Pass::Reply(reply) => return Some(reply.into()),
                 Pass::Conflict => {}
+                Pass::Unfit if self.form == Form::Command && read.is_plain() => {
+                    self.attempts = 0;
+                    // The coordinator has the same bound.
+                    let is_too_long = |it: &&[u8]| {
+                        it.strip_prefix(b"-")
+                            .is_some_and(|it| it.starts_with(Reply::TOO_LONG.as_bytes()))
+                    };
+                    return each_reply(answer).find(is_too_long).map(Cow::from);
+                }
                 Pass::Unfit => self.attempts = 0,
             },
         }

@@ -259,6 +259,9 @@ impl Clients {
             if command.spec.runs_script() && unit == Unit::Run {
                 self.parked.waits.await_everywhere(command.ticket, context);
             }
+            if !command.spec.is_plain {
+                note_crossing(command, args, context);
+            }
             has_write |= writes(command.spec);
             let spec = command.spec.running(args, context.ring.level());
             commands.add_as(Some(spec), command.keyspace, args);
@@ -309,6 +312,16 @@ impl Clients {
             _ => order.most = Some((sent / SHRINKING).max(1)),
         }
         context.sessions.return_order(id, order);
+    }
+}
+
+/// Counts a command whose own keys lie apart, for the advice on colocation.
+fn note_crossing(command: &Unsent, args: &Args<'_>, context: &mut Context<'_>) {
+    let Unsent { spec, keyspace, .. } = *command;
+    let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
+    if !is_split && partition_of(spec, args, keyspace, context.partitioning).is_err() {
+        let alone = Collected::of(keyspace, args, context.ring.level());
+        context.sessions.crossings.note(&alone, context.partitioning, context.now.mono);
     }
 }
 
