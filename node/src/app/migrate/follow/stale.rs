@@ -67,7 +67,9 @@ impl Stale {
     pub(super) fn resume(noted: Option<&StaleKeys>) -> Self {
         let mut stale = Self::default();
         if let Some(StaleKeys { since, names: Some(names) }) = noted {
-            names.iter().for_each(|key| stale.add(key.clone(), *since));
+            for key in names {
+                stale.add(key.clone(), *since);
+            }
         }
         stale
     }
@@ -240,6 +242,6 @@ fn open(shard: &Shard) -> io::Result<(Connection, Reader)> {
 pub(super) fn loss(checkpoint: &Checkpoint) -> Option<String> {
     checkpoint.stale.first_key_value()?;
     let names = checkpoint.stale.values().flat_map(|it| &it.names).flatten().take(MOST_NAMED);
-    let names: String = names.map(|(_, name)| format!(" \"{}\"", shown(name))).collect();
+    let names = names.map(|(_, name)| format!(" \"{}\"", shown(name))).collect::<Vec<_>>().concat();
     Some(format!("some documents lack their last writes:{names}").trim_end_matches(':').to_owned())
 }
