@@ -121,7 +121,9 @@ fn a_folder_of_0_6_gets_no_new_choice() {
     fs::copy(sample.join("init.toml"), operator.path("init.toml")).unwrap();
     operator.run("apply --render");
     let released = fs::read_to_string(sample.join("127.0.0.1/driftless.env")).unwrap();
-    assert_eq!(operator.variables("127.0.0.1"), pairs(&released, "="));
+    let mut released = pairs(&released, "=");
+    assert_eq!(released.remove("DRIFTLESS_CLUSTER_PUBSUB").unwrap(), "own", "it is the default");
+    assert_eq!(operator.variables("127.0.0.1"), released);
 }
 
 #[test]
@@ -134,7 +136,8 @@ fn a_folder_of_0_7_gives_a_machine_the_same_settings() {
     }
     let connection = operator.read("connection.toml");
     fs::write(operator.path("ca.pem"), connection.split("\"\"\"").nth(1).unwrap()).unwrap();
-    let released = operator.variables("127.0.0.1");
+    let mut released = operator.variables("127.0.0.1");
+    assert_eq!(released.remove("DRIFTLESS_CLUSTER_PUBSUB").unwrap(), "own", "it is the default");
     operator.run("apply --render --new-authority");
     assert_eq!(operator.variables("127.0.0.1"), released);
     assert_eq!(operator.variables("127.0.0.2")["DRIFTLESS_MAXMEMORY_POLICY"], "allkeys-lru");
