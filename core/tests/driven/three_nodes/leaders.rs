@@ -126,11 +126,9 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
     let mut three = Three::new(30);
     three.sync_takes = 2 * MS;
     three.run(15 * SECOND);
-    restart(&mut three, 1);
     // Otherwise a command would also wait for those of other partitions.
-    for at in 0..3 {
-        assert_eq!(three.ask(at, &["CONFIG", "SETLOCAL", "ordered-pipelines", "no"]), "+OK\r\n");
-    }
+    assert_eq!(three.ask(0, &["CONFIG", "SET", "ordered-pipelines", "no"]), "+OK\r\n");
+    restart(&mut three, 1);
     // Enough that each partition has commands in flight when its leader changes.
     let each = 6;
     let mut answered = [0; 3];

@@ -232,7 +232,9 @@ impl Session {
             (_, "client|maint_notifications") => "ERR unknown subcommand",
             (Some(right), _) => right,
         };
-        if !is_error(&error, &[right, "LOADING", "NORETRY"]) {
+        // A node that may lack a change of the users does not look at the rights.
+        let is_behind = "CLUSTERDOWN This node hears too few replicas";
+        if !is_error(&error, &[right, "LOADING", "NORETRY", is_behind]) {
             return Some(Due::Wrong(Answer::Error(right)));
         }
         if let Some(ended) = self.transaction.take_if(|_| request.spec.name == "exec") {
