@@ -14,6 +14,7 @@ const ANSWER: u8 = 15;
 const RELAY: u8 = 22;
 const PIECE: u8 = 23;
 const EVENTUAL: u8 = 32;
+const DELIVERY: u8 = 55;
 /// The kind within an eventual frame.
 const SUMMARY: u8 = 4;
 
@@ -47,6 +48,8 @@ pub(super) enum Body {
     },
     /// A part of a long frame of any kind and partition.
     Piece,
+    /// A receipt for messages in channels, or the request for one. It has no partition either.
+    Delivery,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -113,7 +116,7 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     let reader = &mut Reader::new(whole);
     let kind = reader.u8()?;
     let is_of_raft = matches!(kind, APPEND_ENTRIES..=REQUEST_VOTE_REPLY | TIMEOUT_NOW);
-    if !is_of_raft && !matches!(kind, ANSWER | RELAY | PIECE | EVENTUAL) {
+    if !is_of_raft && !matches!(kind, ANSWER | RELAY | PIECE | EVENTUAL | DELIVERY) {
         return Ok(None);
     }
     if xxh3_64(whole) as u32 != checksum {
@@ -125,6 +128,7 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     Ok(match kind {
         RELAY => take_relayed(link.own, reader)?,
         PIECE => Some(frame(PartitionId(0), Term(0), Body::Piece)),
+        DELIVERY => Some(frame(PartitionId(0), Term(0), Body::Delivery)),
         ANSWER => Some(frame(PartitionId(reader.u32()?), Term(0), Body::Answer)),
         EVENTUAL => {
             let _version = reader.u8()?;

@@ -184,7 +184,7 @@ impl Step<'_> {
     }
 
     fn is_own(&self, frame: &Frame) -> bool {
-        frame.partition == self.partition.id && !matches!(frame.body, Body::Piece)
+        frame.partition == self.partition.id && !matches!(frame.body, Body::Piece | Body::Delivery)
     }
 
     /// Whether the replica has surely got a frame that has arrived.

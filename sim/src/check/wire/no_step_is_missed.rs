@@ -226,8 +226,11 @@ impl Leadership {
                 continue;
             }
             let replies = |it: &Frame| it.peer == node && matches!(it.body, Body::Answer);
+            // A receipt releases the reply to PUBLISH, which has no entry.
+            let has_receipt =
+                step.traffic.received.iter().any(|it| matches!(it.body, Body::Delivery));
             require!(
-                !(is_new && step.sent().any(replies)),
+                !is_new || has_receipt || !step.sent().any(replies),
                 "replies to node {} without its commit index {}",
                 node.0,
                 commit.0

@@ -152,8 +152,9 @@ impl Search<'_> {
 
     fn is_read_at_one_moment(&mut self) -> bool {
         let Reply { work, span: [sent, answered], way, .. } = self.reply;
-        let has_known_keys =
-            |it: &Request| it.names_its_keys() || matches!(it.spec.scope, Scope::EveryRead(_));
+        let has_known_keys = |it: &Request| {
+            it.names_its_keys() || matches!(it.spec.scope, Scope::EveryRead(_) | Scope::RandomKey)
+        };
         let is_read = work.requests.iter().all(|it| has_known_keys(it) && !it.spec.has(WRITE));
         let logs = self.logs.values().filter(|log| is_read && !log.steps.is_empty());
         let changes = logs.clone().flat_map(|log| &log.steps[log.steps_since(*sent)]);
