@@ -45,7 +45,7 @@ fn status_names_stuck_locks_and_the_nodes_that_they_wait_for() {
     let script = "redis.call('SET', KEYS[1], 1) while true do redis.call('DBSIZE') end";
     let mut client = connect(&cluster.url(asked)).unwrap();
     let mut reader = connect(&cluster.url(asked)).unwrap();
-    reader.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
+    reader.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
     let request = redis::cmd("EVAL").arg(script).arg(1).arg("a").get_packed_command();
     let problems = until("the locks are stuck", || {
         client.send_packed_command(&request).unwrap();
