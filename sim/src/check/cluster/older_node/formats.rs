@@ -165,6 +165,7 @@ const ACTIONS: &[Variant] = &[
     ([11, 11], 13, CALLED_COMMAND), // Formed
     ([12, 13], 14, CALLED_COMMAND), // Derive, Replace
     ([14, 14], 14, CALLED_WORDS),
+    ([15, 15], 17, CALLED_WORDS),     // Search
     ([128, 129], 17, CALLED_COMMAND), // Run and Try, by the rules of 0.8
 ];
 const CALLED_COMMAND: Format = &[Fixed(2), Within(&[Command])];
