@@ -46,7 +46,12 @@ impl Engine {
         }
         clients.reroute(partitions, context);
         clients.resume(partitions, context);
-        clients.parked.submitter.go_on(&clients.router, partitions, context);
+        clients.parked.submitter.go_on(
+            &clients.router,
+            &clients.checks.catching_up,
+            partitions,
+            context,
+        );
         clients.parked.ranges.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.parked.searches.go_on(&clients.router, &clients.resharding, partitions, context);
         clients.transactions.go_on(partitions, context);

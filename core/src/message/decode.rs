@@ -346,6 +346,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         skips_syncs: false,
         builds_index: false,
         loads_index: false,
+        owes_messages: false,
         disk: None,
         lives: None,
     };
@@ -353,13 +354,14 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
     if reader.is_empty() {
         return Ok(heartbeat);
     }
-    let flags @ 1..=31 = reader.u8()? else { return Err(Malformed) };
+    let flags @ 1..=63 = reader.u8()? else { return Err(Malformed) };
     let disk = (flags & 2 != 0).then(|| take_disk_report(reader)).transpose()?;
     let lives = (flags & 4 != 0).then(|| take_lives_report(reader)).transpose()?;
     Ok(Heartbeat {
         skips_syncs: flags & 1 != 0,
         builds_index: flags & 8 != 0,
         loads_index: flags & 16 != 0,
+        owes_messages: flags & 32 != 0,
         disk,
         lives,
         ..heartbeat

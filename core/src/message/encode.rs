@@ -253,7 +253,8 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
         | u8::from(heartbeat.disk.is_some()) << 1
         | u8::from(heartbeat.lives.is_some()) << 2
         | u8::from(heartbeat.builds_index) << 3
-        | u8::from(heartbeat.loads_index) << 4;
+        | u8::from(heartbeat.loads_index) << 4
+        | u8::from(heartbeat.owes_messages) << 5;
     if flags != 0 {
         put_u8(buffer, flags);
     }

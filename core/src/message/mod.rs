@@ -216,6 +216,8 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) builds_index: bool,
     /// One of its leaders loads a search index, which needs the level of release 0.8.
     pub(crate) loads_index: bool,
+    /// It may have to send the messages of a script or a transaction. That needs the same level.
+    pub(crate) owes_messages: bool,
     /// Sum over the partitions it leads and the receiver holds of a hash of (partition, term).
     pub(crate) leads: u64,
     /// The epoch of its ring.

@@ -68,6 +68,7 @@ fn messages_between_engines_come_back() {
         skips_syncs: true,
         builds_index: false,
         loads_index: false,
+        owes_messages: false,
         hears: false,
         direct: true,
         needs: false,

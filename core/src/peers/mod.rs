@@ -59,6 +59,8 @@ pub(crate) struct Peer {
     pub(crate) builds_index: bool,
     /// Reports that one of its leaders loads a search index.
     pub(crate) loads_index: bool,
+    /// Reports that messages of scripts or transactions would be lost with it.
+    pub(crate) owes_messages: bool,
     /// Reports that the cluster has users.
     pub(crate) users: bool,
     /// The node may be gone, because its connection was lost: its next silence counts sooner.
@@ -151,6 +153,8 @@ pub(crate) struct Peers {
     /// A leader here loads a search index. Another node has just reported the same.
     pub(crate) loads_index: bool,
     pub(crate) has_new_load: bool,
+    /// Messages of scripts or transactions would be lost with this engine.
+    pub(crate) owes_messages: bool,
     /// Some node acknowledges entries before they are synced, or has done so. Then a leader may
     /// lack committed entries, whatever this node does.
     pub(crate) some_skip_syncs: bool,
@@ -198,6 +202,7 @@ impl Peers {
             hears: true,
             builds_index: false,
             loads_index: false,
+            owes_messages: false,
             users: false,
             doubted: false,
             crashed: false,

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::message::Ticket;
 use crate::outputs::Buffers;
 use crate::session::tally::Tally;
-use crate::session::{Client, ClientShare, Kind, Sessions, Slot, State};
+use crate::session::{Client, ClientShare, Kind, Sessions, Slot, State, UNKNOWN};
 
 /// The capacity that an empty buffer may keep.
 const KEEP_BYTES: usize = 4 << 10;
@@ -99,6 +99,7 @@ impl Client {
         room.take(answer.len());
         self.answer_budget.note(answer.len());
         self.sent.has_slow |= tally.note(number, slot, answer);
+        self.has_lost_script |= answer.starts_with(UNKNOWN) && slot.may_publish_later();
         let is_retried = self.pipeline.note(slot, answer, tally.now());
         slot.state = if mute {
             State::Ready(0, 0)

@@ -18,7 +18,7 @@ use crate::outputs::{Buffers, Outputs};
 use crate::placement::Partitioning;
 use crate::resp::{Proto, Reply};
 use crate::session::messages::{REFERENCE_BYTES, SharedMessages};
-use crate::session::{Client, NAME_BYTES, Sessions};
+use crate::session::{Client, NAME_BYTES, Sessions, Slot};
 
 /// The subscriptions that an engine knows of.
 #[derive(Debug, Default)]
@@ -132,9 +132,8 @@ impl Client {
 
     /// Whether a script or a transaction of its own has no answer yet.
     pub(crate) fn may_have_open_script(&self) -> bool {
-        let mut open = self.slots.iter().filter(|slot| slot.is_open()).filter_map(|it| it.command);
-        self.has_open_write()
-            && open.any(|id| id.spec().runs_script() || id.spec().scope == Scope::Exec)
+        let mut open = self.slots.iter().filter(|slot| slot.is_open());
+        self.has_open_write() && open.any(Slot::may_publish_later)
     }
 
     /// Whether its next answer is to PUBLISH. As in Redis, that comes before the message itself.

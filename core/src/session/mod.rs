@@ -28,7 +28,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
-use crate::command::{CommandId, Counting, Merge, Retry};
+use crate::command::{CommandId, Counting, Merge, Retry, Scope};
 use crate::config::Limits;
 use crate::ids::ClientId;
 use crate::message::Ticket;
@@ -42,7 +42,7 @@ pub(crate) use kept::{Form, Kept, Route, Undone, Words};
 pub(crate) use order::{Order, Path, Unsent};
 pub(crate) use parking::Parked;
 pub use recent_errors::RecentError;
-pub(crate) use retries::LOST;
+pub(crate) use retries::{LOST, UNKNOWN};
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES, NO_ROOM};
 pub(crate) use sender::{ENGINE, Sender};
 pub use standing::Standing;
@@ -152,6 +152,8 @@ pub(crate) struct Client {
     pub(crate) order: Order,
     /// The number after that of its last write.
     writes_until: u64,
+    /// A script or a transaction of it has got `UNKNOWN`, so its messages may be lost.
+    pub(crate) has_lost_script: bool,
     /// The client is closed once all its commands are answered.
     pub(crate) closing: bool,
     /// It is closed without its unread answers.
@@ -211,6 +213,11 @@ impl Slot {
         !self.mute && !self.continues && matches!(self.state, State::Waiting)
     }
 
+    /// Whether its command is a script or a transaction.
+    fn may_publish_later(&self) -> bool {
+        self.command.is_some_and(|id| id.spec().runs_script() || id.spec().scope == Scope::Exec)
+    }
+
     /// Whether it has no answer yet.
     fn is_open(&self) -> bool {
         !matches!(self.state, State::Ready(..) | State::Long(_) | State::Refused(_))
@@ -249,6 +256,7 @@ impl Sessions {
             keeping: Keeping::default(),
             order: Order::default(),
             writes_until: 0,
+            has_lost_script: false,
             closing: false,
             killed: false,
             is_unreachable: false,

@@ -151,6 +151,15 @@ impl Sessions {
         }
     }
 
+    /// The last write of each client that has open ones.
+    pub(crate) fn open_writes(&self) -> Vec<Ticket> {
+        let last = |(client, state): (ClientId, &Client)| {
+            let sequence = state.writes_until - 1;
+            Ticket { client, generation: state.generation, sequence, part: 0 }
+        };
+        self.iter().filter(|(_, client)| client.has_open_write()).map(last).collect()
+    }
+
     #[inline]
     pub(crate) fn has_turns(&self) -> bool {
         !self.turns.is_empty()

@@ -26,6 +26,8 @@ const RETRIED: [&[u8]; 5] =
 const WITHOUT_EFFECT: [&[u8]; 2] = [b"-EXECABORT ", b"-MOVED "];
 
 const NO_RETRY: &[u8] = b"-NORETRY Other commands of the pipeline may be applied; this one got: ";
+/// How all replies begin that leave the outcome open.
+pub(crate) const UNKNOWN: &[u8] = b"-UNKNOWN ";
 /// The reply to a command whose outcome is lost.
 pub(crate) const LOST: &[u8] =
     b"-UNKNOWN The outcome of the command is lost: it may be applied\r\n";

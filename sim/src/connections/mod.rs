@@ -254,7 +254,7 @@ impl Clients<'_> {
         self.connections.model.gone(client as u32);
         self.findings.eventual.gone(client as u32);
         self.connections.heard.gone(client);
-        self.connections.harm.closes.gone(client);
+        self.connections.harm.closes.gone(self.machines.now, client);
         self.connections.features.gone(client);
         self.connections.journals.gone(client);
         self.connections.observed.gone(client);

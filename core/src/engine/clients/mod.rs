@@ -174,6 +174,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         self.leave_channels(client, partitions, context);
+        self.drop_messages(client, context);
         self.parked.client_gone(client, partitions, context);
         let state = context.sessions.client(client).filter(|_| context.sessions.room.is_limited());
         if let Some(state) = state.filter(|it| it.awaits_partition()) {
@@ -193,6 +194,7 @@ impl Clients {
     pub(super) fn tick(&mut self, context: &mut Context<'_>) {
         self.audience.tick(context);
         context.tick_receipts();
+        self.publishers.tick(context);
         self.delays.tick(context);
         self.everywhere.tick();
         self.sentinel.announce(&self.router, &self.settings, context);
@@ -339,6 +341,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         self.flushes.note(asked, context);
+        self.publishers.note(asked, context);
         match asked.spec.scope {
             Scope::Connection if names_shared_setting(asked.spec, &asked.args) => {
                 self.ask_for_shared_setting(asked, partitions, context);
@@ -385,8 +388,8 @@ impl Clients {
             }
             _ if across::crosses(asked, context) => {
                 let is_copied = matches!(asked.spec.scope, Scope::EveryRead(_));
-                let copies = context.partitioning.each_partition();
-                if is_copied && route::router::refuses_copies(asked, copies.count(), context) {
+                let copies = context.partitioning.partitions() as usize;
+                if is_copied && route::router::refuses_copies(asked, copies, context) {
                     return;
                 }
                 let alone = Collected::of(asked.keyspace, &asked.args, context.ring.level());

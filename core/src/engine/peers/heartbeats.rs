@@ -177,6 +177,7 @@ impl Heartbeats {
             skips_syncs: context.config.fsync != Fsync::Always,
             builds_index: self.builds_index,
             loads_index: peers.loads_index,
+            owes_messages: peers.owes_messages,
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
             wall: self.wall,
@@ -281,6 +282,7 @@ impl Heartbeats {
             // A stale report must not depose a leader.
             heartbeat.hears = peer.hears;
             heartbeat.stalled = peer.stalled;
+            heartbeat.owes_messages |= peer.owes_messages;
         }
         let restarted = heartbeat.life > known;
         let deaf = peer.hears && !heartbeat.hears;
@@ -289,6 +291,7 @@ impl Heartbeats {
             peer.changed_at = now;
         }
         let lost = peer.note_published(heartbeat.life, heartbeat.published);
+        let has_owed = core::mem::replace(&mut peer.owes_messages, heartbeat.owes_messages);
         let has_ring = heartbeat.epoch > Epoch(0);
         peer.lives.note(heartbeat.life, heartbeat.lives, has_ring);
         let has_news_of_lives = peer.lives != heard_lives;
@@ -310,6 +313,9 @@ impl Heartbeats {
         // Messages from before this process began are no loss.
         if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
             context.on_lost_messages(from);
+        }
+        if restarted && has_owed {
+            miss_owed_messages(from, context);
         }
         self.note_surroundings(from, &heartbeat, context);
         if restarted && known != Life(0) {
@@ -381,7 +387,17 @@ fn lose(node: NodeId, partitions: &mut Partitions, context: &mut Context<'_>) {
     }
     context.peers.lose(node, context.now.mono);
     context.lines.reset(node);
+    if context.peers.peer_mut(node).is_some_and(|it| core::mem::take(&mut it.owes_messages)) {
+        miss_owed_messages(node, context);
+    }
     partitions.each(context, |partition, context| partition.peer_lost(node, context));
+}
+
+/// A node is gone that had messages to send for its clients.
+fn miss_owed_messages(node: NodeId, context: &mut Context<'_>) {
+    if context.sessions.channels.audience.has_local() {
+        context.on_lost_messages(node);
+    }
 }
 
 /// How long a node may be silent before it counts as gone.

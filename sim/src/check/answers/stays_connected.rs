@@ -26,8 +26,10 @@ const OUTAGE: Time = 300 * MS;
 pub(crate) struct StaysConnected {
     clients: BTreeMap<usize, Asked>,
     has_tracked: bool,
-    /// Whether a client has sent the text of a script that publishes.
-    has_publishing_script: bool,
+    /// Whether a client has sent the text of a script that publishes, or PUBLISH behind MULTI.
+    has_late_messages: bool,
+    /// When a client was last gone before the reply to an EXEC that publishes.
+    dropped_messages_at: Option<Time>,
     /// When a partition last got another leader.
     elected_at: Option<Time>,
     /// By node: when `CLIENT KILL` last had a victim.
@@ -51,6 +53,10 @@ struct Asked {
     /// Its engine has changed to users that may end its login or forbid its channels.
     is_revoked: bool,
     messages: bool,
+    /// Whether it has sent MULTI, and PUBLISH behind that.
+    queues: Option<bool>,
+    /// For each unanswered EXEC, whether it publishes.
+    execs: VecDeque<bool>,
     broadcast: bool,
     /// Another connection redirects its invalidations to this one.
     is_target: bool,
@@ -100,10 +106,17 @@ impl StaysConnected {
         let publishes = |word: &&[u8]| {
             word.contains(&b'(') && word.windows(7).any(|it| it.eq_ignore_ascii_case(b"publish"))
         };
-        self.has_publishing_script |= words.iter().any(publishes);
+        self.has_late_messages |= words.iter().any(publishes);
         let asked = self.clients.entry(client).or_default();
         match spec.name {
             "quit" => asked.end = true,
+            "multi" => asked.queues = asked.queues.or(Some(false)),
+            "publish" | "spublish" if asked.queues.is_some() => {
+                asked.queues = Some(true);
+                self.has_late_messages = true;
+            }
+            "exec" => asked.execs.push_back(asked.queues.take() == Some(true)),
+            "discard" | "reset" => asked.queues = None,
             "auth" | "hello" => asked.logins.push_back(user_in(words)),
             "client|tracking" => {
                 self.has_tracked = true;
@@ -126,6 +139,9 @@ impl StaysConnected {
     ) {
         if spec.name == "client|kill" && !matches!(answer, [b'-', ..] | b":0\r\n") {
             self.killed_at.insert(node, now);
+        }
+        if spec.scope == Scope::Exec {
+            self.clients.get_mut(&client).and_then(|asked| asked.execs.pop_front());
         }
         if matches!(spec.scope, Scope::Subscribe(_)) && answer.starts_with(b"-") {
             self.clients.entry(client).or_default().end = true;
@@ -165,8 +181,10 @@ impl StaysConnected {
     }
 
     /// A connection has ended.
-    pub(crate) fn gone(&mut self, client: usize) {
-        self.clients.remove(&client);
+    pub(crate) fn gone(&mut self, now: Time, client: usize) {
+        if self.clients.remove(&client).is_some_and(|asked| asked.execs.contains(&true)) {
+            self.dropped_messages_at = Some(now);
+        }
     }
 
     /// An engine has finished a turn. `all_sync`: whether a new leader surely has all writes.
@@ -237,10 +255,11 @@ impl StaysConnected {
         let has_lost_leader = self.elected_at.is_some_and(|at| now <= at + NOTICES)
             || around.lacks_majority
             || around.is_cluster_disturbed;
-        // A script has counted the subscribers before its message fails.
-        let may_lack_script_message = self.has_publishing_script && has_lost_leader;
+        // The messages of a script or a transaction leave after its commit, and can fail then.
+        let may_lack_late_message = self.has_late_messages && has_lost_leader
+            || self.dropped_messages_at.is_some_and(|at| now <= at + NOTICES);
         let has_cause = asked.end
-            || asked.messages && may_lack_script_message
+            || asked.messages && may_lack_late_message
             || around.is_killing
             || self.killed_at.get(&around.node).is_some_and(|at| now <= at + NOTICES)
             || self.idle_limit.is_some_and(|limit| limit <= around.idle)

@@ -15,12 +15,14 @@ use crate::engine::clients::users::Users;
 use crate::ids::{NodeId, PartitionId};
 use crate::time::{Instant, Span};
 
+pub(in crate::engine::clients) const BEHIND: &str =
+    "CLUSTERDOWN This node hears too few replicas of the partition; nothing was done";
 /// How long commands are refused after a wait in vain. Later ones wait again.
 const REFUSES_FOR: Span = Span::millis(1_000);
 
 /// The partitions whose nodes may know more than this engine.
 #[derive(Debug, Default)]
-pub(in crate::engine::clients) struct CatchingUp {
+pub(in crate::engine) struct CatchingUp {
     /// Each with the time since when it is so.
     doubts: BTreeMap<PartitionId, (Doubt, Instant)>,
     /// Whether there is any doubt.
@@ -70,15 +72,13 @@ impl CatchingUp {
         wait_if(self.has_resumed)?;
         let of_keys = homes_of(spec, args, keyspace, partitioning).chain(command.watched);
         let mut homes = of_keys.chain(further_partitions(command, context)).peekable();
-        let lacks_all = self.doubts.len() == partitioning.each_partition().count();
+        let lacks_all = partitioning.each_partition().all(|id| self.doubts.contains_key(&id));
         let is_keyless = homes.peek().is_none();
         let of_keys = homes.filter_map(|id| self.doubts.get(&id));
         let of_all =
             self.doubts.values().filter(|it| is_keyless && (lacks_all || it.0 == Doubt::Asked));
-        // Without users, there is no right to lose during an outage.
-        let awaits_return = needs_majority && users.accounts.restricted();
         let Some((_, since)) =
-            of_keys.chain(of_all).find(|it| awaits_return || it.0 == Doubt::Asked)
+            of_keys.chain(of_all).find(|it| needs_majority || it.0 == Doubt::Asked)
         else {
             return Ok(());
         };
@@ -93,6 +93,11 @@ impl CatchingUp {
     /// Whether this engine may lack a change of the users.
     pub(in crate::engine::clients) fn may_lack_users(&self, context: &Context<'_>) -> bool {
         self.doubts.contains_key(&context.partitioning.first())
+    }
+
+    /// Whether a transaction must not go to the coordinator yet. Admission knew only its keys.
+    pub(in crate::engine::clients) fn doubts_coordinator(&self) -> bool {
+        self.doubts.contains_key(&PartitionId::RING)
     }
 
     /// Holds commands until the next review.
@@ -114,7 +119,8 @@ impl CatchingUp {
         if everywhere::is_enabled(context) && !context.ring.nodes().all(is_current) {
             let has_current = has_majority(is_current, context);
             let has_connected = has_majority(|it| it == me || context.peers.connected(it), context);
-            for id in context.partitioning.each_partition().filter(|id| !has_current(*id)) {
+            let all = context.partitioning.each_partition().chain([PartitionId::RING]);
+            for id in all.filter(|id| !has_current(*id)) {
                 let doubt = if has_connected(id) { Doubt::Asked } else { Doubt::OutOfReach };
                 // The voters of a leader may differ from those in the ring.
                 if doubt == Doubt::Asked || !router.leader(id).is_some_and(is_current) {

@@ -155,7 +155,7 @@ impl<'a> Offered<'a> {
 /// The checks that have a state, and no other job.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Checks {
-    pub(super) catching_up: CatchingUp,
+    pub(in crate::engine) catching_up: CatchingUp,
     founding: Founding,
     pub(super) returning: Returning,
     pub(in crate::engine) index_loads: IndexLoads,

@@ -9,6 +9,7 @@ use crate::command::{Counting, Scope, Spec, Unmergeable, Unresolved};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::clients::admit::Offered;
+use crate::engine::clients::admit::catching_up::BEHIND;
 use crate::engine::clients::admit::copies::TooLarge;
 use crate::engine::clients::admit::founding::{Missing, awaits_founding};
 use crate::engine::clients::admit::full::FullNode;
@@ -91,9 +92,7 @@ impl Bar {
             Self::Loading => {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
-            Self::Behind => reply.error(
-                "CLUSTERDOWN This node hears too few replicas of the partition; nothing was done",
-            ),
+            Self::Behind => reply.error(BEHIND),
             Self::IndexLoad => {
                 reply.error("LOADING The search indexes are being built again: try again later");
             }

@@ -7,6 +7,9 @@
 //! **Invariant: when the reply to a change leaves, each node has the change, or has been silent for
 //! so long that it knows of its absence.** Then it [catches up](super::admit::catching_up) first.
 //!
+//! **Invariant: an engine confirms a pause only once the writes that it has admitted before have
+//! their replies**, or after the patience. So no key changes behind the reply to CLIENT PAUSE.
+//!
 //! * `values`: the settings and pauses, and how those of two engines merge.
 
 mod values;
@@ -45,6 +48,8 @@ pub(in crate::engine) struct Everywhere {
     changed: (u64, Instant),
     /// The replies that wait for other engines, oldest first.
     replies: Vec<HeldReply>,
+    /// The writes that were open when the pause began, and still are.
+    last_writes: Vec<Ticket>,
     /// Whether anything has happened since the links were last reviewed.
     is_due: bool,
 }
@@ -211,11 +216,12 @@ impl Everywhere {
     }
 
     /// Asks an engine for a confirmation, and answers its question, as far as that is due.
-    fn send(&mut self, to: Way, users: &Users, context: &mut Context<'_>) {
+    fn send(&mut self, to: Way, may_answer: bool, users: &Users, context: &mut Context<'_>) {
         let link = self.links.entry(to).or_default();
         let wanted = link.wanted.max(self.changed.0);
         let is_open = link.confirmed < wanted;
-        if link.owed.is_none() && !(is_open && link.asked < wanted) {
+        let answers = link.owed.take_if(|_| may_answer);
+        if answers.is_none() && !(is_open && link.asked < wanted) {
             return;
         }
         link.asked = wanted;
@@ -228,7 +234,7 @@ impl Everywhere {
         let asks = is_open.then_some(Exchange { life: context.life, serial: wanted });
         let update = Message::Everywhere(Update {
             asks: asks.unwrap_or_default(),
-            answers: link.owed.take().unwrap_or_default(),
+            answers: answers.unwrap_or_default(),
             keeper,
             users: UserList { users: rules.as_deref(), ..list },
             values: &values,
@@ -244,19 +250,24 @@ impl Everywhere {
     /// Sends what is due, and the replies that wait for nobody any more.
     #[cold]
     fn review(&mut self, users: &Users, context: &mut Context<'_>) {
-        siblings(context).for_each(|way| self.send(way, users, context));
+        self.review_last_writes(context);
+        let is_quiet = self.last_writes.is_empty();
+        siblings(context).for_each(|way| self.send(way, is_quiet, users, context));
         if is_enabled(context) {
             let has_state =
                 !self.values.is_empty() || users.accounts.restricted() || !self.replies.is_empty();
             // An answer speaks for the whole node.
             let (serial, changed_at) = self.changed;
-            let may_send = context.now.mono.since(changed_at) >= silence(&context.config.timing)
-                || siblings(context).all(|way| serial == 0 || self.has_confirmed(way, serial));
+            let waited = context.now.mono.since(changed_at);
+            let is_shared =
+                siblings(context).all(|way| serial == 0 || self.has_confirmed(way, serial));
+            let may_send = is_shared || waited >= silence(&context.config.timing);
+            let may_answer = is_quiet && (is_shared || waited >= wait_for_siblings(context));
             for at in 0..context.peers.peers().len() {
                 let peer = &context.peers.peers()[at];
                 self.review_contact(peer, has_state);
                 if may_send && context.begun && peer.alive && peer.life != Life(0) {
-                    self.send(Way::Node(peer.node), users, context);
+                    self.send(Way::Node(peer.node), may_answer, users, context);
                 }
             }
         }
@@ -269,6 +280,20 @@ impl Everywhere {
                 context.sessions.urgent = true;
             }
         }
+    }
+
+    /// Forgets the writes that have their replies, or that wait for this exchange themselves.
+    fn review_last_writes(&mut self, context: &Context<'_>) {
+        let now = context.now.mono;
+        let sessions = &*context.sessions;
+        let is_patient = now.since(self.changed.1) < context.config.timing.patience;
+        self.last_writes.retain(|write| {
+            let client = sessions.client(write.client).filter(|_| sessions.is_open(*write));
+            let is_open = client.is_some_and(|it| {
+                !it.has_answered(write.sequence) && it.parked() != Some(Parked::Everywhere)
+            });
+            is_open && is_patient && sessions.pause.lasts(now)
+        });
     }
 
     /// Whether an engine may still run commands without the change of a reply.
@@ -290,7 +315,9 @@ impl Everywhere {
             !self.has_confirmed(Way::Node(peer.node), held.serial)
                 && (is_in_reach || is_recent && may_run(peer))
         };
-        is_recent && !siblings(context).all(|way| self.has_confirmed(way, held.serial))
+        let is_shared = siblings(context).all(|way| self.has_confirmed(way, held.serial));
+        !self.last_writes.is_empty()
+            || !is_shared && waited < wait_for_siblings(context)
             || may_be_enabled(context) && context.peers.peers().iter().any(awaits)
     }
 }
@@ -299,6 +326,13 @@ impl Everywhere {
 fn siblings(context: &Context<'_>) -> impl Iterator<Item = Way> + use<> {
     let own = context.config.engine;
     (0..context.config.engines).map(EngineId).filter(move |it| *it != own).map(Way::Engine)
+}
+
+/// How long those engines have for a confirmation. That of a pause waits for their writes.
+fn wait_for_siblings(context: &Context<'_>) -> Span {
+    let timing = &context.config.timing;
+    let is_paused = context.sessions.pause.lasts(context.now.mono);
+    if is_paused { timing.patience.max(silence(timing)) } else { silence(timing) }
 }
 
 /// Whether a node may not know yet that it is absent. One that was never heard gets that long too.
@@ -352,14 +386,20 @@ impl Clients {
             everywhere.note_change(context.now.mono);
         }
         let has_news = core::mem::take(&mut context.peers.has_new_reach);
-        if core::mem::take(&mut everywhere.is_due) || has_news || !everywhere.replies.is_empty() {
+        let waits = !everywhere.replies.is_empty() || !everywhere.last_writes.is_empty();
+        if core::mem::take(&mut everywhere.is_due) || has_news || waits {
             everywhere.review(&self.users, context);
             self.checks.catching_up.review(everywhere, &self.router, context);
         }
     }
 
     fn apply_values(&mut self, context: &mut Context<'_>) {
-        for (name, text) in self.everywhere.values.take_news(context) {
+        let before = context.sessions.pause.until;
+        let settings = self.everywhere.values.take_news(context);
+        if context.sessions.pause.until > before {
+            self.everywhere.last_writes = context.sessions.open_writes();
+        }
+        for (name, text) in settings {
             // A later release may have other settings.
             if let Some(changes) = self.settings.check(&name, &text) {
                 context.out.settings.extend(changes.named_for_all_nodes());

@@ -15,6 +15,7 @@ use crate::command::{
     self, Collected, EXEC, Horizons, Pass, ReadAcross, Scope, each_reply, is_flush,
 };
 use crate::context::Context;
+use crate::engine::clients::admit::catching_up::{BEHIND, CatchingUp};
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::admit::eventual::FLUSHALL;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
@@ -214,6 +215,7 @@ impl Submitter {
     pub(in crate::engine) fn go_on(
         &mut self,
         router: &Router,
+        catching_up: &CatchingUp,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -225,7 +227,7 @@ impl Submitter {
             let submission = self.open.get_mut(client).expect("an unsent one is open");
             let waits = now < *at;
             if !waits {
-                submission.send((router, &self.horizons), partitions, context);
+                submission.send((router, &self.horizons), catching_up, partitions, context);
             }
             waits
         });
@@ -317,6 +319,7 @@ impl Submission {
     fn send(
         &mut self,
         (router, horizons): (&Router, &Horizons),
+        catching_up: &CatchingUp,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -344,6 +347,9 @@ impl Submission {
         let Some(read) = &self.read else {
             if let Some(node) = self.too_large(context) {
                 return context.reply(ticket, proto, |reply| node.put(reply));
+            }
+            if catching_up.doubts_coordinator() {
+                return context.reply(ticket, proto, |reply| reply.error(BEHIND));
             }
             return send((ticket, proto), &self.words, router, partitions, context);
         };

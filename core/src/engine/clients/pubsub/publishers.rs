@@ -31,6 +31,8 @@ pub(in crate::engine) struct Publishers {
     /// Those that wait for their leaders, by number.
     open: BTreeMap<u64, Outgoing>,
     last: u64,
+    /// Whether a script or a transaction of its clients has ever published.
+    pub(super) has_owed: bool,
 }
 
 /// The messages of one connection.
@@ -74,11 +76,23 @@ impl Outgoing {
 
 impl Publishers {
     pub(in crate::engine::clients) fn memory(&self) -> usize {
-        let unsent = self.queues.values().flat_map(|queue| queue.unsent.values());
-        self.open.values().chain(unsent).map(Outgoing::memory).sum()
+        self.messages().map(Outgoing::memory).sum()
+    }
+
+    /// Whether a message of a script has no reply yet.
+    pub(super) fn has_script_message(&self) -> bool {
+        self.messages().any(|message| message.is_of_script)
+    }
+
+    fn messages(&self) -> impl Iterator<Item = &Outgoing> {
+        self.open.values().chain(self.queues.values().flat_map(|queue| queue.unsent.values()))
     }
 
     fn add(&mut self, message: Outgoing, context: &mut Context<'_>) {
+        if message.is_of_script {
+            self.has_owed = true;
+            self.expect_messages(context);
+        }
         context.sessions.room.take(message.memory());
         self.last += 1;
         let new =

@@ -21,7 +21,7 @@ use crate::message::{Agreed, Manner};
 use crate::replica::forwarding::NO_LEADER;
 use crate::resp::{Args, ArgsBuffer, Value, decode};
 use crate::ring::Level;
-use crate::session::{LOST, Order, Parked, Path, Unsent};
+use crate::session::{Order, Parked, Path, UNKNOWN, Unsent};
 
 /// Beyond this many stretches, or this many commits for them, a run is quicker.
 const MOST_STRETCHES: usize = 4;
@@ -267,6 +267,9 @@ impl Clients {
             commands.add_as(Some(spec), command.keyspace, args);
         }
         order.sent = len;
+        if has_script {
+            self.publishers.expect_messages(context);
+        }
         let Unit::Exec(home) = unit else {
             if has_script {
                 self.add_envelopes(&mut commands, id, (None, None), context);
@@ -306,7 +309,7 @@ impl Clients {
             (None, Ok(Some((Value::Array(replies), _)))) => {
                 give_replies(&mut order, sent, each_reply(replies.encoded()), context);
             }
-            _ if answer.starts_with(&LOST[.."-UNKNOWN ".len()]) => {
+            _ if answer.starts_with(UNKNOWN) => {
                 give_replies(&mut order, sent, core::iter::repeat(answer), context);
             }
             _ => order.most = Some((sent / SHRINKING).max(1)),
