@@ -27,6 +27,8 @@ pub const HAS_SYNONYMS: &str = "it has synonyms, which are not supported";
 /// The same.
 pub const HAS_ALIAS: &str = "it has an alias, and aliases are not supported";
 /// The same.
+pub const IS_PHONETIC: &str = "it has a PHONETIC field, and those are not supported";
+/// The same.
 pub const ELSEWHERE: &str = "it is not in database 0, and only keyspace 0 has indexes";
 
 /// One search index.

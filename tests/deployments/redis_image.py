@@ -29,6 +29,7 @@ ACCESS = [
     (["-", "--save", ""], PROTECTED, "DENIED"),
     (["plain.conf", "-"], PROTECTED, "DENIED"),
     (["--requirepass", "two words"], "", "NOAUTH"),
+    (["sh", "-c", "redis-server /dev/fd/3 3<protected.conf"], "", "DENIED"),
 ]
 
 

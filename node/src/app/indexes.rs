@@ -4,7 +4,7 @@
 use std::io;
 
 use driftless::answer::is_for_now;
-use driftless::indexes::{ELSEWHERE, HAS_ALIAS, HAS_SYNONYMS, Index, UNNAMED, shown};
+use driftless::indexes::{ELSEWHERE, HAS_ALIAS, HAS_SYNONYMS, IS_PHONETIC, Index, UNNAMED, shown};
 use driftless_core::ids::KEYSPACES;
 
 use super::resp::{Answer, Connection, unexpected};
@@ -136,9 +136,16 @@ pub(super) fn describe(connection: &mut Connection, name: &[u8]) -> io::Result<O
     if let Some(own) = Index::of_own_info(&info) {
         return Ok(Some(own));
     }
-    // FT.INFO shows neither. A server that lacks one of these commands replies with an error.
-    for (command, why) in [("FT.SYNDUMP", HAS_SYNONYMS), ("FT.ALIASLIST", HAS_ALIAS)] {
-        let why = match call(connection, &[command.as_bytes(), name])? {
+    // FT.INFO shows none of these. A server that lacks one of the commands replies with an error.
+    let questions: [(&[&[u8]], &str); 3] = [
+        (&[b"FT.SYNDUMP", name], HAS_SYNONYMS),
+        (&[b"FT.ALIASLIST", name], HAS_ALIAS),
+        (&[b"FT.EXPLAIN", name, b"john"], IS_PHONETIC),
+    ];
+    for (command, why) in questions {
+        let why = match call(connection, command)? {
+            // The plan of a query marks the sound of a word with this sign.
+            Answer::Bulk(plan) if plan.contains(&b'<') => why.to_owned(),
             Answer::Error(text) if text.starts_with("NOPERM") => text,
             Answer::Array(items) | Answer::Set(items) if !items.is_empty() => why.to_owned(),
             Answer::Map(pairs) if !pairs.is_empty() => why.to_owned(),
@@ -147,6 +154,11 @@ pub(super) fn describe(connection: &mut Connection, name: &[u8]) -> io::Result<O
         return Ok(Some(Index::left_out(name, &why)));
     }
     Ok(Some(Index::of_info(name, &info)))
+}
+
+/// The number of keys that an index has refused.
+pub(super) fn failures(connection: &mut Connection, name: &[u8]) -> io::Result<u64> {
+    Ok(Index::failures_in(&call(connection, &[b"FT.INFO", name])?).unwrap_or(0))
 }
 
 /// Succeeds also if the server has the same index. An index that is left out needs nothing.

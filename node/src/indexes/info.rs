@@ -25,6 +25,11 @@ impl Index {
         Self::of_arguments(&texts(member(info, "create_arguments")?).ok()?)
     }
 
+    /// The keys that an index has refused, by a reply to FT.INFO.
+    pub fn failures_in(info: &Answer) -> Option<u64> {
+        str::from_utf8(&text(member(info, "hash_indexing_failures")?).ok()?).ok()?.parse().ok()
+    }
+
     /// The index that another server's reply describes.
     pub fn of_info(name: &[u8], info: &Answer) -> Self {
         Self::checked(name, definition(info))

@@ -137,7 +137,7 @@ impl Comparison<'_> {
                 None if self.skips.has(&shown(&index.name)) => (),
                 None => self.note(&format!("{title}: the target lacks it")),
                 Some(copy) if copy.definition.is_err() => self.note_uncompared(copy),
-                Some(copy) if copy.is_like(index) => (),
+                Some(copy) if copy.is_like(index) => self.refused_keys(index)?,
                 Some(_) => self.note(&format!("{title}: the definitions differ")),
             }
         }
@@ -145,6 +145,22 @@ impl Comparison<'_> {
             for index in found.iter().filter(|index| named(&wanted, &index.name).is_none()) {
                 self.note(&format!("{}: {}", index.title(), digest::ONLY_TARGET));
             }
+        }
+        Ok(())
+    }
+
+    /// The target may refuse keys that the source has indexed, such as those with a huge text.
+    fn refused_keys(&mut self, index: &Index) -> io::Result<()> {
+        let mut further = indexes::failures(&mut self.target.connection, &index.name)?;
+        for at in 0..self.source.shards.len() {
+            let of_shard = indexes::failures(&mut self.open(at)?.connection, &index.name)?;
+            further = further.saturating_sub(of_shard);
+        }
+        if further > 0 && !self.skips.has(&shown(&index.name)) {
+            self.note(&format!(
+                "{}: keys that only the target leaves out: {further}",
+                index.title()
+            ));
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use driftless::indexes::Index;
 use driftless::standalone::Running;
 use driftless_core::offline::FirstKeys;
 use driftless_core::rdb::Form;
+use driftless_core::room::Occupancy;
 
 use super::config::Config;
 use super::first_pass::{self, Taken};
@@ -132,8 +133,11 @@ fn lift_limits<'a>(config: &'a Config, most: u64, node: &mut Connection) -> io::
 fn restore_limits(&Limits { bytes, policy }: &Limits<'_>, node: &mut Connection) -> io::Result<()> {
     let memory = node.info("memory")?;
     let used = memory.get("driftless_memory_counted").and_then(|it| it.parse::<u64>().ok());
-    if let Some(used) = used.filter(|used| bytes > 0 && *used > bytes) {
-        tracing::warn!(used, maxmemory = bytes, policy, "the loaded keys exceed maxmemory");
+    let needed = used.map_or(0, Occupancy::limit_that_keeps);
+    if bytes > 0 && needed > bytes {
+        let why =
+            "maxmemory is too low for the loaded keys, so some may be evicted, or writes refused";
+        tracing::warn!(needed, maxmemory = bytes, policy, "{why}");
     }
     let bytes = bytes.to_string();
     node.ask(&["CONFIG", "SET", "maxmemory", &bytes, "maxmemory-policy", policy]).map(drop)

@@ -61,7 +61,11 @@ impl Input {
         if is_manifest(path) {
             return Self::of_manifest(path);
         }
-        Ok(Self { parts: vec![Part::new(File::open(path)?, None)?], is_aof: is_aof(path) })
+        let file = Self { parts: vec![Part::new(File::open(path)?, None)?], is_aof: is_aof(path) };
+        if file.bytes() == Some(0) && path.extension().is_some_and(|it| it == "rdb") {
+            return Err(invalid("the file is empty, and no RDB file is"));
+        }
+        Ok(file)
     }
 
     /// Takes an open file, from its current position on.

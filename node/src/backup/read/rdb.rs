@@ -278,7 +278,9 @@ impl Rdb<'_, '_, '_> {
             text = decode(&text)?.into();
         }
         let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
-            return Ok((row.normalize)(&text, &mut Vec::new())?);
+            let why = "is damaged, or has more than 128 levels";
+            let refusal = |_| invalid(format!("{place}: the document \"{}\" {why}", shown(key)));
+            return Ok((row.normalize)(&text, &mut Vec::new()).map_err(refusal)?);
         };
         let mut payload = Vec::new();
         put_module_payload(&mut payload, row.id, &text);

@@ -325,8 +325,28 @@ fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
     compare("the index \"places\": The field type GEO is not supported");
     let skipping = || Tool::start(&node, &["compare", "--skip-index=places", &source.address]);
     skipping().ends(true, "Both sides are equal");
+    source.filter().replies.push(("FT.EXPLAIN books john", b"$13\r\n<JN(expanded)\r\n".into()));
+    skipping().ends(false, "the index \"books\": it has a PHONETIC field");
     source.filter().replies.push(("FT.SYNDUMP books", arrays(&["horse pony"])));
     skipping().ends(false, "the index \"books\": it has synonyms");
+}
+
+#[test]
+fn compare_finds_a_key_that_only_the_target_leaves_out_of_an_index() {
+    let source = Hosted::start(&[]);
+    let node = Node::start();
+    source.filter().replies = vec![
+        ("FT._LIST", b"*1\r\n+books\r\n".into()),
+        ("FT.INFO books", info_of_redis("TAG SEPARATOR ,")),
+    ];
+    node.ask("ft.create books prefix 1 book: schema shelf tag");
+    let store = "redis.call('hset',KEYS[1],'shelf',string.rep('x',1100000))";
+    for side in [&source.node, &node] {
+        assert!(run(&side.0, &["cli", "eval", store, "1", "book:1"], "").0);
+    }
+    node.ask(QUERY);
+    let compare = Tool::start(&node, &["compare", &source.address]);
+    compare.ends(false, "the index \"books\": keys that only the target leaves out: 1");
 }
 
 #[test]

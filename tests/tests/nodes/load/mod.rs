@@ -129,6 +129,7 @@ fn the_empty_backup_of_the_first_release_loads_with_a_warning() {
     let node = Node::start();
     node.load(&node.write("backup", b""), true, "Warning: the file is empty");
     node.load(Path::new("-"), true, "0 commands");
+    node.load(&node.write("dump.rdb", b""), false, "the file is empty");
 }
 
 #[test]

@@ -27,17 +27,18 @@ const QUIET: Duration = Duration::from_secs(2);
 const LINGER_S: &str = "10";
 
 const STILL_WRITTEN: &str = "it still takes writes: stop its writers, and run --finish again";
+const NOT_BEGUN: &str = "the follower has not copied its first keys yet: wait for it, or start it \
+                         again. To give up, stop it, and run `driftless ring set migration none`";
 const WITHOUT: &str = "run --finish without a source to do without them";
 
 /// Returns false if the target lacks a write or an index of the source. The cutover is done all
 /// the same.
 pub(super) fn run(target: &mut Target, source: Option<&Source>) -> io::Result<bool> {
     let Some(old) = target.look()? else {
-        let hint = match Marker::read(target)? {
-            Marker::None => "",
-            _ => ", although it is marked: `driftless ring set migration none` removes the mark",
-        };
-        return Err(io::Error::other(format!("the target has no migration in progress{hint}")));
+        return Err(io::Error::other(match Marker::read(target)? {
+            Marker::None => "the target has no migration in progress",
+            _ => NOT_BEGUN,
+        }));
     };
     let mut evicted = String::new();
     match source {
