@@ -30,6 +30,8 @@ pub(crate) enum Order<'a> {
 pub(crate) enum Report<'a> {
     /// The results of a round, and the Unix time of the locks.
     Results { batch: BatchId, number: u32, locked_at: WallTime, results: Payload<'a> },
+    /// Ahead of the first results: the locked keys for which clients wait. It needs release 0.8.
+    Awaited { batch: BatchId, locks: &'a [u8] },
     /// It has got a round again. That `runs` or has its results on their way, or else it waits.
     Working { batch: BatchId, runs: bool },
     /// A call has ended the draft with this error.
@@ -106,6 +108,7 @@ impl<'a> Report<'a> {
             }
             Self::Ready { finished } => (4, finished, 0, Payload::EMPTY),
             Self::Overdue { batch } => (5, batch, 0, Payload::EMPTY),
+            Self::Awaited { batch, locks } => (6, batch, 0, Payload::Borrowed(locks)),
         };
         put_fields((kind, batch, number, &detail, rest), buffer);
     }
@@ -125,6 +128,7 @@ impl<'a> Report<'a> {
             3 => Self::Refused { batch, last: BatchId::take(&mut detail)? },
             4 => Self::Ready { finished: batch },
             5 => Self::Overdue { batch },
+            6 => Self::Awaited { batch, locks: rest },
             _ => return Err(Malformed),
         })
     }

@@ -53,6 +53,8 @@ pub(crate) struct Order {
     pub(crate) sent: usize,
     /// How many may leave together, after a refusal.
     pub(crate) most: Option<usize>,
+    /// Whether the coordinator has stopped before the next one, which may follow a woken client.
+    pub(crate) is_interrupted: bool,
     /// Whether their scripts have reached a locked key.
     pub(crate) awaits_locks: bool,
     /// Whether they have reached another partition.
@@ -80,6 +82,7 @@ impl Order {
             self.unsent.shrink_to(KEPT_COMMANDS);
             self.has_begun = false;
             self.most = None;
+            self.is_interrupted = false;
             self.awaits_locks = false;
             self.roams = false;
         }

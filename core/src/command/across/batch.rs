@@ -14,7 +14,7 @@ use crate::command::across::execution::{Execution, Host, Setback};
 use crate::command::across::rounds::{Rounds, Site, Terms};
 use crate::command::scripts::Publication;
 use crate::config::EngineConfig;
-use crate::ids::PartitionId;
+use crate::ids::{Key, PartitionId};
 use crate::ring::Ring;
 use crate::rope::Bytes;
 use crate::store::{KeySet, LockSet};
@@ -229,6 +229,15 @@ impl Batch {
         let begun = self.transactions.iter().rposition(Execution::has_begun);
         self.transactions.truncate(begun.unwrap_or(0) + 1);
         self.transactions.iter_mut().for_each(Execution::cut_short);
+    }
+
+    /// Clients wait for these keys of a partition. Returns whether a pipeline has become shorter
+    /// for them. Then the batch has to restart.
+    pub(crate) fn yield_to_waiters(&mut self, id: PartitionId, awaited: LockSet<'_>) -> bool {
+        let partitioning = self.rounds.terms.partitioning;
+        let is_awaited = |key: Key<'_>| awaited.covers(key.name) && partitioning.home_of(key) == id;
+        let shortened = self.transactions.iter_mut().map(|it| it.yield_to_waiters(is_awaited));
+        shortened.fold(false, |any, one| any | one)
     }
 
     /// Lets the transactions go on. No round may be on its way.

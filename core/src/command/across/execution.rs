@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::across::call::{Action, Call, Command};
 use crate::command::across::pending::Pending;
-use crate::command::across::pipeline::{ONE_BY_ONE, is_pipeline};
+use crate::command::across::pipeline::{ONE_BY_ONE, first_behind_waiter, is_pipeline};
 use crate::command::across::rounds::{Rounds, Terms, encode};
 use crate::command::across::spread::{Probe, spread};
 use crate::command::across::{UNAVAILABLE, may_cross};
@@ -208,6 +208,13 @@ impl Execution {
         if self.form == Form::Pipeline {
             self.commands.truncate(self.attempt.replies.len().max(1));
         }
+    }
+
+    /// The same for those that have to follow a woken client. Returns whether there are any.
+    pub(super) fn yield_to_waiters(&mut self, is_awaited: impl Fn(Key<'_>) -> bool) -> bool {
+        let is_pipeline = self.form == Form::Pipeline;
+        let end = is_pipeline.then(|| first_behind_waiter(&self.commands, is_awaited)).flatten();
+        end.inspect(|end| self.commands.truncate(*end)).is_some()
     }
 
     pub(super) fn may_write(&self) -> bool {

@@ -12,6 +12,7 @@ use crate::ids::{BatchId, EngineId, NodeId, PartitionId};
 use crate::message::{Order, Report};
 use crate::replica::transactions::submissions::patience_with;
 use crate::rope::Payload;
+use crate::store::LockSet;
 use crate::time::{Instant, Span, WallTime};
 
 /// A batch begins no further transactions once it has had its locks for this long.
@@ -54,6 +55,8 @@ pub(super) struct Attempt {
     failed: BTreeSet<PartitionId>,
     /// The error with which a draft has ended.
     error: Option<String>,
+    /// Whether a pipeline has lost commands whose calls were made.
+    is_shortened: bool,
 }
 
 impl Attempt {
@@ -72,6 +75,7 @@ impl Attempt {
             way: Span(0),
             failed: BTreeSet::new(),
             error: None,
+            is_shortened: false,
         }
     }
 
@@ -93,6 +97,9 @@ impl Attempt {
                         self.batch.note_lock_gap(now.since(since));
                     }
                 }
+            }
+            Report::Awaited { batch, locks } if batch == self.id => {
+                self.is_shortened |= self.batch.yield_to_waiters(from, LockSet(locks));
             }
             Report::Working { batch, runs } if batch == self.id => {
                 *heard_at = now;
@@ -188,7 +195,7 @@ impl Attempt {
             host.suspects.append(&mut self.failed);
         } else if let Some(error) = &self.error {
             self.batch.bisect(error);
-        } else {
+        } else if !self.is_shortened {
             let since = self.locking_since.map(|_| *self.locked_since.get_or_insert(host.now));
             let age = since.map_or(Span(0), |since| host.now.since(since));
             self.batch.note_age(age);

@@ -2,7 +2,8 @@
 //! (see `held`).
 //!
 //! A claim begins when the leader takes a write that may wake a client. It ends when the leader
-//! takes the write of that client, which fixes its place in the log.
+//! takes the write of that client, which fixes its place in the log. If that is a transaction,
+//! the claim ends with its locks.
 //!
 //! **Invariant: the writes of clients that have blocked on a key come in the order of their
 //! offers.** Only one engine's writes keep their order on the way. So a client is told of its offer
@@ -40,14 +41,9 @@ struct Offer {
     until: Option<Instant>,
     /// Whether the client came before the push. Otherwise it has not blocked, and has no turn.
     has_blocked: bool,
-    /// It covers no key if the client takes the element by a transaction across partitions.
+    /// Whether the client takes the element by a transaction across partitions.
+    is_across: bool,
     claim: Claim,
-}
-
-impl Offer {
-    fn is_across(&self) -> bool {
-        self.claim.covers.is_empty()
-    }
 }
 
 /// The offers of one key that come before another one.
@@ -93,7 +89,7 @@ impl Claims {
 
     /// Whether a client of a node is about to take an element.
     pub(in crate::replica) fn awaits(&self, node: NodeId) -> bool {
-        self.offers.iter().any(|offer| offer.to.node == node && !offer.is_across())
+        self.offers.iter().any(|offer| offer.to.node == node && !offer.is_across)
     }
 
     /// The entry at `index` may add elements to a key, by a write that has `arrived` then.
@@ -103,9 +99,15 @@ impl Claims {
     }
 
     /// An element of a key is offered to a client, which is told when that is its turn.
-    pub(super) fn add_offer(&mut self, to: Waiter, has_blocked: bool, name: &[u8], covers: Names) {
+    pub(super) fn add_offer(
+        &mut self,
+        to: Waiter,
+        (has_blocked, is_across): (bool, bool),
+        name: &[u8],
+        covers: Names,
+    ) {
         let claim = self.begin(name, covers);
-        self.offers.push_back(Offer { to, until: None, has_blocked, claim });
+        self.offers.push_back(Offer { to, until: None, has_blocked, is_across, claim });
     }
 
     /// Gives a time limit to the offers whose turn has come. Returns their clients and keys, each
@@ -114,7 +116,7 @@ impl Claims {
         let mut due = Vec::new();
         let mut lines: BTreeMap<&[u8], Ahead> = BTreeMap::new();
         for offer in &mut self.offers {
-            let is_across = offer.is_across();
+            let is_across = offer.is_across;
             let ahead = lines.entry(&offer.claim.name).or_default();
             ahead.ways.insert((offer.to.node, offer.to.engine, is_across));
             ahead.has_blocked |= offer.has_blocked;
@@ -157,7 +159,7 @@ impl Claims {
     pub(in crate::replica) fn take(&mut self, node: NodeId, is_its_key: impl Fn(&[u8]) -> bool) {
         let mut offers = self.offers.iter();
         let at = offers.position(|offer| {
-            let may_take = offer.to.node == node && offer.until.is_some() && !offer.is_across();
+            let may_take = offer.to.node == node && offer.until.is_some() && !offer.is_across;
             may_take && is_its_key(&offer.claim.name)
         });
         if let Some(offer) = at.and_then(|at| self.offers.remove(at)) {
@@ -168,7 +170,7 @@ impl Claims {
     /// Transactions have had a key, so the clients that were told have had their turn. Returns the
     /// number of the offers of that key that remain.
     pub(super) fn end_across(&mut self, name: &[u8]) -> usize {
-        self.end_offers(|it| it.is_across() && it.until.is_some() && it.claim.name == name);
+        self.end_offers(|it| it.is_across && it.until.is_some() && it.claim.name == name);
         self.offers.iter().filter(|offer| offer.claim.name == name).count()
     }
 
@@ -195,7 +197,7 @@ impl Claims {
     }
 
     fn begin(&mut self, name: &[u8], covers: Names) -> Claim {
-        assert!(covers.is_empty() || covers.contains(name), "a claim covers its own key");
+        assert!(covers.contains(name), "a claim covers its own key");
         for name in &covers {
             *self.covered.entry(name.clone()).or_default() += 1;
         }

@@ -99,7 +99,7 @@ struct Wait {
     target: Option<Vec<u8>>,
     /// The entries for which a reader waits.
     entries: Option<Awaited>,
-    /// Whether it has keys in other partitions. Then its write is a transaction, and has no claim.
+    /// Whether it has keys in other partitions. Then its write is a transaction.
     is_across: bool,
     /// Its memory here, or 0 for a client of this node, which pays for that itself.
     bytes: usize,
@@ -290,8 +290,8 @@ impl Blocked {
         let wait = &self.waits[&waiter];
         if let Some(pushed_at) = pushed_at {
             let has_blocked = wait.rank.term != base.raft.term() || wait.rank.since <= pushed_at;
-            let covers = self.reach((!wait.is_across).then_some(wait).into_iter());
-            self.claims.add_offer(waiter, has_blocked, key.name, covers);
+            let covers = self.reach([wait].into_iter());
+            self.claims.add_offer(waiter, (has_blocked, wait.is_across), key.name, covers);
             // The element goes to another client if this one leaves before its turn.
             self.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
         } else {
@@ -430,7 +430,10 @@ impl Blocked {
         let is_checked = entries.is_none() && earlier.is_none();
         let is_refused = is_checked && has_other_kind(base, keyspace, &names, kind, context);
         // A locked key may have an element from a transaction that is acknowledged already.
-        let may_have_element = || waited == Span(0) && has_locked_key(base, &names);
+        // If others wait for that key, they come first.
+        let is_unawaited = |name: &&Vec<u8>| !self.queues.contains_key(*name);
+        let may_have_element =
+            || waited == Span(0) && names.iter().filter(is_unawaited).any(|it| is_locked(base, it));
         if is_refused || may_have_element() {
             return self.tell(base.id, waiter, context);
         }
@@ -463,6 +466,13 @@ impl Blocked {
         let known = self.series_of(from, query.engine, query.life, series);
         let (received, answered) = known.map_or((0, 0), |known| (known.received, known.answered));
         Finding::Received { series, sent, received, answered }
+    }
+
+    /// The locks of those `keys` for whose elements clients wait.
+    pub(super) fn awaited_among(&self, keys: LockSet<'_>) -> BTreeSet<u32> {
+        let has_waiters = |queue: &Queue| !queue.waiters.is_empty();
+        let awaited = self.queues.iter().filter(|(_, queues)| queues.values().any(has_waiters));
+        awaited.filter(|(name, _)| keys.covers(name)).map(|(name, _)| LockSet::hash(name)).collect()
     }
 
     /// The number of clients that wait here for an element.
@@ -499,9 +509,8 @@ fn has_other_kind(
     names.iter().any(|name| content(name).is_some_and(|it| it.value_type() != kind))
 }
 
-/// Whether a transaction has locked one of these keys.
-fn has_locked_key(base: &Base, names: &[Vec<u8>]) -> bool {
-    base.store.locks().is_some_and(|locks| names.iter().any(|name| locks.keys.covers(name)))
+fn is_locked(base: &Base, name: &[u8]) -> bool {
+    base.store.locks().is_some_and(|locks| locks.keys.covers(name))
 }
 
 /// Whether the rank of a client counts. It does not if its leader was already deposed.

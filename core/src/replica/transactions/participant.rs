@@ -27,6 +27,7 @@ use crate::replica::transactions::drafting::Drafting;
 use crate::replica::transactions::submissions::Submissions;
 use crate::replica::{Outbox, Replica};
 use crate::resp::Proto;
+use crate::ring::Level;
 use crate::rope::{Bytes, Rope};
 use crate::store::LockSet;
 use crate::time::{Instant, Span};
@@ -431,6 +432,12 @@ fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
     drafting.begin(number, &calls);
     drafting.run(replica.base.id, store, &mut replica.long_commands, context);
     if !drafting.is_running() {
+        if let Some(batch) = locked.batch.filter(|_| number == 0) {
+            let awaited = replica.blocked.awaited_among(LockSet(&locked.keys));
+            if !awaited.is_empty() && context.ring.level() >= Level::RELEASE_0_8 {
+                asker.tell(Report::Awaited { batch, locks: &LockSet::encode(&awaited) }, context);
+            }
+        }
         asker.tell(drafting.report(number, store, context), context);
         replica.participant.round = None;
     }

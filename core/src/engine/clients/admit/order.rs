@@ -110,8 +110,9 @@ fn has_to_wait(command: &Offered<'_>, way: Way, context: &mut Context<'_>) -> bo
     if !order.unsent.is_empty() {
         let fits = order.unsent.len() < most_commands
             && order.bytes() + command.args.encoded_len() <= most_bytes;
-        let is_login = matches!(command.spec.name, "auth" | "hello");
-        let is_harmless = command.queues && !is_login || HARMLESS.contains(&command.spec.name);
+        // A login takes effect when it is queued, and a script leaves its text then.
+        let acts = matches!(command.spec.name, "auth" | "hello") || command.spec.runs_script();
+        let is_harmless = command.queues && !acts || HARMLESS.contains(&command.spec.name);
         return order.has_begun || !(way.may_gather && fits || is_harmless);
     }
     let follows = way.path.is_some() && way.path == order.path;

@@ -128,6 +128,13 @@ fn has_many_stretches(mut needs: &[Need]) -> bool {
     !needs.is_empty() || all_commits > MOST_COMMITS
 }
 
+/// A node without a replica of partition 0 learns its leader only by asking.
+fn seems_led_elsewhere(context: &Context<'_>) -> bool {
+    let row = context.ring.row(PartitionId::RING);
+    let running = row.voters().iter().filter(|node| context.seems_alive(**node));
+    !row.has(context.config.node) && 2 * running.count() > row.voters().len()
+}
+
 fn asked_of<'a>(command: &Unsent, args: Args<'a>, manner: Manner) -> Asked<'a> {
     let Unsent { ticket, spec, keyspace, proto, .. } = *command;
     let agreed = Agreed { manner, ..Agreed::default() };
@@ -186,7 +193,10 @@ impl Clients {
         };
         let needs: Vec<Need> = commands.map(need_of).collect();
         let has_leader = |id| self.router.leader(id).is_some();
-        let (unit, len) = match first_unit(&needs, has_leader(PartitionId::RING)) {
+        // Locks wait for no woken client, so the command behind one goes without.
+        let yields = core::mem::take(&mut order.is_interrupted) && !needs[0].is_script();
+        let may_run = !yields && (has_leader(PartitionId::RING) || seems_led_elsewhere(context));
+        let (unit, len) = match first_unit(&needs, may_run) {
             (Unit::Exec(_), _) if context.ring.level() < Level::RELEASE_0_8 => (Unit::Ordinary, 1),
             first => first,
         };
@@ -307,6 +317,8 @@ impl Clients {
                 }
             }
             (None, Ok(Some((Value::Array(replies), _)))) => {
+                let on_keys = order.unsent.range(..sent).filter(|it| !is_message(it)).count();
+                order.is_interrupted = replies.len() < on_keys;
                 give_replies(&mut order, sent, each_reply(replies.encoded()), context);
             }
             _ if answer.starts_with(UNKNOWN) => {
