@@ -107,6 +107,11 @@ impl AddressBook {
         self.hosts[node].announced.socket()
     }
 
+    /// Whether each node has noticed its last move.
+    pub(crate) fn are_announced(&self) -> bool {
+        self.hosts.iter().all(|host| host.announced == host.address)
+    }
+
     /// The node's own address, if a lookup is due and finds a new one.
     pub(super) fn notice_change(&mut self, node: usize, now: Time) -> Option<SocketAddr> {
         let host = &mut self.hosts[node];

@@ -60,13 +60,14 @@ pub(in crate::world) fn leave_links_broken(world: &mut World) {
     }
 }
 
-/// Once all nodes trust their own health, drops datagrams between two nodes in one direction.
+/// Once all nodes know their addresses and trust their own health, drops datagrams between two
+/// nodes in one direction.
 pub(in crate::world) fn lose_datagrams(world: &mut World) {
     let period = world.options.gossip.probe_every.0;
     let healthy = |world: &World| {
         let mut machines =
             world.machines.nodes.iter().filter_map(|node| node.gossip.machine.as_ref());
-        machines.all(|machine| machine.health() == 0)
+        machines.all(|machine| machine.health() == 0) && world.machines.address_book.are_announced()
     };
     let nodes = world.machines.nodes.len();
     if !world.run_while(world.machines.now + 60 * period, healthy)

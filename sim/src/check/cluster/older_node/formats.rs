@@ -130,6 +130,22 @@ const HEARTBEAT_FLAGS: &[Variant] = &[
     ([26, 27], 17, &[Fixed(9)]),
     ([28, 29], 17, &[Fixed(26)]),
     ([30, 31], 17, &[Fixed(35)]),
+    ([32, 33], 17, &[]),
+    ([34, 35], 17, &[Fixed(9)]),
+    ([36, 37], 17, &[Fixed(26)]),
+    ([38, 39], 17, &[Fixed(35)]),
+    ([40, 41], 17, &[]),
+    ([42, 43], 17, &[Fixed(9)]),
+    ([44, 45], 17, &[Fixed(26)]),
+    ([46, 47], 17, &[Fixed(35)]),
+    ([48, 49], 17, &[]),
+    ([50, 51], 17, &[Fixed(9)]),
+    ([52, 53], 17, &[Fixed(26)]),
+    ([54, 55], 17, &[Fixed(35)]),
+    ([56, 57], 17, &[]),
+    ([58, 59], 17, &[Fixed(9)]),
+    ([60, 61], 17, &[Fixed(26)]),
+    ([62, 63], 17, &[Fixed(35)]),
 ];
 
 const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
@@ -183,11 +199,13 @@ const FINDINGS: &[Variant] = &[
     ([8, 8], 10, &[Fixed(34)]), // Written
     ([9, 9], 11, &[Fixed(20), OneOf("backup outcome", BACKUP_OUTCOMES)]),
     ([10, 10], 12, &[Fixed(34), Bytes]), // Users, with a term
-    ([11, 11], 12, &[Fixed(21), Bytes, Bytes]), // Transaction
+    ([11, 11], 12, &[OneOf("report", REPORTS), Fixed(20), Bytes, Bytes]), // Transaction
     ([13, 13], 13, &[Fixed(24)]),        // Kept
     ([14, 14], 14, &[Fixed(28)]),        // Queued
     ([15, 15], 14, &[Fixed(20)]),        // Holds
 ];
+
+const REPORTS: &[Variant] = &[([0, 5], 12, &[]), ([6, 6], 17, &[])];
 
 const CHANGED_KEYS: &[Variant] = &[
     ([0, 0], 10, &[Within(&[IfAny(&[OneOf("flush flag", &[([1, 1], 12, &[])])])])]),
