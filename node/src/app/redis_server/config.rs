@@ -41,7 +41,7 @@ impl Config {
         let mut config = Self::default();
         for directive in directives {
             let Directive { place, name, .. } = directive;
-            let name = name.escape_debug();
+            let name = shown(name);
             config.take(directive).map_err(|problem| format!("{place}: {name}: {problem}"))?;
         }
         Ok(config)
@@ -187,6 +187,13 @@ impl Config {
         let earlier = self.given("save").filter(|_| !words.is_empty()).unwrap_or_default();
         Ok(earlier.split_whitespace().chain(words).collect::<Vec<_>>().join(" "))
     }
+}
+
+/// A name up to its first foreign character. A value may stand behind that, as in `requirepass=x`.
+fn shown(name: &str) -> String {
+    let is_foreign = |it: char| !it.is_ascii_alphanumeric() && !"-_.".contains(it);
+    let start = name.split_inclusive(is_foreign).next().unwrap_or_default();
+    format!("{}{}", start.escape_debug(), if start == name { "" } else { "..." })
 }
 
 fn is_file_name(name: &str) -> bool {

@@ -190,8 +190,8 @@ static ROWS: &[Row] = &[
          search-cursor-reply-threshold search-disk-* search-enable-unstable-features \
          search-fork-gc-clean-threshold search-fork-gc-retry-interval search-fork-gc-run-interval \
          search-fork-gc-sleep-before-exit search-gc-scan-size search-index-cursor-limit \
-         search-indexer-yield-every-ops search-io-threads search-max-aggregate-* \
-         search-max-doctablesize search-min-operation-workers \
+         search-indexer-yield-every-ops search-io-threads search-max-aggregate-groups \
+         search-max-aggregate-results search-max-doctablesize search-min-operation-workers \
          search-min-phonetic-term-len search-no-gc search-no-mem-pools search-on-oom \
          search-on-timeout search-partial-indexed-docs search-raw-docid-encoding search-threads \
          search-tiered-hnsw-buffer-limit search-timeout search-topology-validation-timeout \

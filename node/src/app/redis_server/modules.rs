@@ -22,16 +22,16 @@ const BUNDLED: [(&str, Kind); 9] = [
 
 /// The arguments of search that are not spelt like a directive, and one with the same effect.
 const OLDER_NAMES: [(&str, &str); 11] = [
+    ("clustertimeout", "search-connect-timeout"),
     ("concurrentwritemode", "search-workers"),
     ("forkgccleannumericemptynodes", "search-no-gc"),
     ("gcpolicy", "search-no-gc"),
     ("indexthreads", "search-workers"),
-    ("maxaggregateresults", "search-max-aggregate-results"),
     ("maxexpansions", "search-max-prefix-expansions"),
     ("mtmode", "search-workers"),
+    ("partitions", "search-workers"),
     ("privilegedthreadsnum", "search-workers"),
     ("safemode", "search-workers"),
-    ("searchthreads", "search-threads"),
     ("workerthreads", "search-workers"),
 ];
 
@@ -90,14 +90,17 @@ impl Module {
     }
 }
 
-/// `MINPREFIX` is `search-min-prefix`, and `--log-level` is `search.log-level`.
+/// `MINPREFIX` is `search-min-prefix`, `SEARCH_THREADS` is `search-threads`, and `--log-level` is
+/// `search.log-level`.
 fn directive_of(argument: &str, start: &str) -> Option<String> {
     if let Some(flag) = argument.strip_prefix("--") {
         return Some(format!("{start}{flag}"));
     }
     let letters = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
     let wanted = letters(argument);
-    let is_meant = |name: &&str| name.strip_prefix(start).is_some_and(|it| letters(it) == wanted);
+    let is_meant = |name: &&str| {
+        name.strip_prefix(start).is_some_and(|end| [letters(end), letters(name)].contains(&wanted))
+    };
     let older = OLDER_NAMES.iter().find(|(older, _)| *older == wanted).map(|(_, name)| *name);
     older.or_else(|| directives::all().map(|(name, _)| name).find(is_meant)).map(str::to_owned)
 }

@@ -33,10 +33,13 @@ fn flags_override_the_input_and_that_overrides_the_file() {
 fn a_line_that_cannot_be_honoured_ends_the_start_and_leaves_no_file() {
     let dir = Dir::new();
     dir.write("typo.conf", "port 1\n\nrequirepas swordfish\n");
+    dir.write("pasted.conf", "requirepass\u{a0}swordfish");
     dir.write("loop.conf", "include loop.conf");
     dir.write("valkey.conf", "loadmodule libsearch.so --use-coordinator --tag-min-prefix-length=3");
     for (line, cause) in [
         ("typo.conf", "typo.conf, line 3: requirepas: bad directive"),
+        ("pasted.conf", "requirepass\\u{a0}...: bad directive"),
+        ("--requirepass=swordfish", "requirepass=...: bad directive"),
         ("loop.conf", "include each other"),
         ("absent.conf", "cannot open"),
         ("--replicaof 127.0.0.1 1", "driftless follow"),
@@ -84,7 +87,8 @@ fn the_directives_of_redis_8_and_its_modules_start_a_server() {
                 lua-replicate-commands yes\nhash-min-template-entries 4\nbf-error-rate 0.1\n\
                 search-timeout 2000\nsearch-default-dialect 1\nsearch.reader-threads 4\n\
                 loadmodule /lib/libjson.so\nloadmodule /lib/libsearch.so --writer-threads 2\n\
-                loadmodule redisearch.so NOGC MAXEXPANSIONS 900 ON_TIMEOUT fail MINPREFIX 1\n";
+                loadmodule redisearch.so NOGC MAXEXPANSIONS 900 ON_TIMEOUT fail MINPREFIX 1\n\
+                loadmodule redisearch.so MAX_AGGREGATE_GROUPS 9 SEARCH_IO_THREADS 2 PARTITIONS 1\n";
     dir.write("redis.conf", file);
     let server = dir.start("redis.conf");
     assert_eq!(
