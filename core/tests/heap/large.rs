@@ -51,9 +51,9 @@ fn a_pipeline_of_scripts_makes_few_copies_of_large_replies() {
     let reply = format!("${LARGE}\r\n{value}\r\n");
     let before = allocated();
     run(cluster, 0, &[script; 3].join("; "), &reply.repeat(3));
-    // The count includes all three replicas, which each run the script.
+    // The count includes all three replicas, which each run the script, and join the replies.
     let copies = (allocated() - before) / (3 * LARGE);
-    assert!(copies <= 9, "{copies}");
+    assert!(copies <= 13, "{copies}");
 }
 
 #[test]

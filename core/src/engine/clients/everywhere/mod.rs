@@ -16,6 +16,7 @@ mod values;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::num::NonZeroU64;
 
 use crate::bytes::Malformed;
 use crate::command::connection::Effect;
@@ -163,11 +164,11 @@ impl Everywhere {
         &mut self,
         from: Way,
         update: &Update<'_>,
-        users: &mut Users,
+        (users, is_sure): (&mut Users, bool),
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         let order = users.merge(update.keeper, &update.users, context)?;
-        self.values.merge(update.values, context.now.mono)?;
+        self.values.merge(update.values, (short_digest(users), is_sure), context.now.mono)?;
         self.is_due = true;
         let link = self.links.entry(from).or_default();
         link.heard = update.heard.to_vec();
@@ -322,6 +323,10 @@ impl Everywhere {
     }
 }
 
+fn short_digest(users: &Users) -> NonZeroU64 {
+    NonZeroU64::MIN | users.version().1.digest as u64
+}
+
 /// The other engines of this node.
 fn siblings(context: &Context<'_>) -> impl Iterator<Item = Way> + use<> {
     let own = context.config.engine;
@@ -351,7 +356,8 @@ impl Clients {
         reply: &[u8],
         context: &mut Context<'_>,
     ) {
-        self.everywhere.values.record(effect, context);
+        let proviso = (!self.is_sure_of_users(context)).then(|| short_digest(&self.users));
+        self.everywhere.values.record(effect, proviso, context);
         self.apply_values(context);
         self.everywhere.hold(ticket, reply, context);
     }
@@ -363,7 +369,8 @@ impl Clients {
         update: &Update<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let received = self.everywhere.receive(from, update, &mut self.users, context);
+        let is_sure = matches!(from, Way::Node(_)) && self.is_sure_of_users(context);
+        let received = self.everywhere.receive(from, update, (&mut self.users, is_sure), context);
         if self.everywhere.values.has_news() {
             self.everywhere.note_change(context.now.mono);
             self.apply_values(context);
@@ -391,6 +398,11 @@ impl Clients {
             everywhere.review(&self.users, context);
             self.checks.catching_up.review(everywhere, &self.router, context);
         }
+    }
+
+    /// Whether no user can have lost a right unknown to this engine.
+    fn is_sure_of_users(&self, context: &Context<'_>) -> bool {
+        !self.users.accounts.restricted() || !self.checks.catching_up.may_lack_users(context)
     }
 
     fn apply_values(&mut self, context: &mut Context<'_>) {

@@ -4,6 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::num::NonZeroU64;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
 use crate::command::connection::Effect;
@@ -19,6 +20,10 @@ struct Version {
     /// The node and the engine that got the command.
     author: u64,
 }
+
+/// The digest of the users that have allowed a change, if its node may have missed later ones. The
+/// user may be deleted by now, so only nodes with the same users take such a change.
+pub(super) type Proviso = Option<NonZeroU64>;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Name {
@@ -42,6 +47,7 @@ enum Value {
 #[derive(Debug, Default)]
 pub(super) struct Values {
     registers: BTreeMap<Name, (Version, Value)>,
+    provisos: BTreeMap<Name, Proviso>,
     /// The registers that have changed, and have no effect yet.
     news: Vec<Name>,
 }
@@ -52,12 +58,12 @@ impl Values {
     }
 
     /// Takes the effect of CONFIG SET, CLIENT PAUSE or CLIENT UNPAUSE.
-    pub(super) fn record(&mut self, effect: &Effect, context: &Context<'_>) {
+    pub(super) fn record(&mut self, effect: &Effect, proviso: Proviso, context: &Context<'_>) {
         let now = context.now;
         let highest = self.registers.values().map(|(version, _)| version.stamp).max();
         let stamp = now.wall.0.max(highest.unwrap_or(0).saturating_add(1));
         let author = u64::from(context.config.node.0) << 8 | u64::from(context.config.engine.0);
-        let version = Version { stamp, author };
+        let version = (Version { stamp, author }, proviso);
         match *effect {
             Effect::SetConfig(ref changes) => {
                 for (name, text) in changes.all() {
@@ -81,10 +87,11 @@ impl Values {
         }
     }
 
-    /// Each register is `kind u8 | stamp u64 | author u64 | nanoseconds u64 | name | text`.
+    /// Each register is `kind u8 | stamp, author, proviso, nanoseconds u64 | name | text`.
     pub(super) fn encode(&self, now: Instant) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (name, (version, value)) in &self.registers {
+            let proviso = self.provisos[name].map_or(0, NonZeroU64::get);
             let (kind, left, name, text) = match (name, value) {
                 (Name::Setting(name), Value::Text(text)) => (0, Span(0), &**name, &**text),
                 (_, Value::Unpause) => (1, Span(0), "", ""),
@@ -94,7 +101,7 @@ impl Values {
                 _ => continue,
             };
             put_u8(&mut bytes, kind);
-            for field in [version.stamp, version.author, left.0] {
+            for field in [version.stamp, version.author, proviso, left.0] {
                 put_u64(&mut bytes, field);
             }
             put_bytes(&mut bytes, name.as_bytes());
@@ -103,22 +110,34 @@ impl Values {
         bytes
     }
 
-    /// Takes the later ones among the registers of another engine.
-    pub(super) fn merge(&mut self, bytes: &[u8], now: Instant) -> Result<(), Malformed> {
+    /// Takes the later ones among the registers of another engine. `users` is the digest of those
+    /// here. If this node `is_sure` of them, a proviso is met for good.
+    pub(super) fn merge(
+        &mut self,
+        bytes: &[u8],
+        (users, is_sure): (NonZeroU64, bool),
+        now: Instant,
+    ) -> Result<(), Malformed> {
         let mut reader = Reader::new(bytes);
         let string = |bytes: &[u8]| str::from_utf8(bytes).map(String::from).map_err(|_| Malformed);
         while !reader.is_empty() {
             let kind = reader.u8()?;
             let version = Version { stamp: reader.u64()?, author: reader.u64()? };
+            let proviso = NonZeroU64::new(reader.u64()?);
             let until = Instant(now.0.saturating_add(reader.u64()?));
             let name = string(reader.bytes()?)?;
             let text = string(reader.bytes()?)?;
+            if proviso.is_some_and(|it| it != users) {
+                continue;
+            }
+            let author = version.author;
+            let version = (version, proviso.filter(|_| !is_sure));
             match kind {
                 0 => self.put(Name::Setting(name), version, Value::Text(text)),
                 1 => self.put(Name::Unpause, version, Value::Unpause),
                 2 | 3 => {
                     let pause = Pause { until, reads: kind == 3 };
-                    self.put(Name::Pause(version.author), version, Value::Pause(pause));
+                    self.put(Name::Pause(author), version, Value::Pause(pause));
                 }
                 _ => return Err(Malformed),
             }
@@ -159,9 +178,10 @@ impl Values {
         self.registers.get(name).map(|(version, _)| *version).unwrap_or_default()
     }
 
-    fn put(&mut self, name: Name, version: Version, value: Value) {
+    fn put(&mut self, name: Name, (version, proviso): (Version, Proviso), value: Value) {
         if version > self.version_of(&name) {
             self.news.push(name.clone());
+            self.provisos.insert(name.clone(), proviso);
             self.registers.insert(name, (version, value));
         }
     }

@@ -4,8 +4,9 @@
 //! order, and replies only once the subscribers have them. So a message for another partition
 //! waits here for these replies, even if its client has left.
 //!
-//! The messages of scripts come back with their reply, which then waits for them. It has counted
-//! their subscribers already. So if such a message fails, all subscribers are closed.
+//! The messages of scripts come back with their reply, which waits for them unless it is large. It
+//! has counted their subscribers already. So if such a message fails, all subscribers are
+//! closed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -199,8 +200,13 @@ impl Clients {
                 }
             }
         }
-        let Some(last) = messages.last_mut() else { return context.reply_bytes(ticket, reply) };
-        last.script_reply = Some(reply.to_vec());
+        // Only in its session does a large reply slow down the later ones of a slow reader.
+        let may_wait = reply.len() <= context.sessions.room.small();
+        match messages.last_mut() {
+            None => return context.reply_bytes(ticket, reply),
+            Some(last) if may_wait => last.script_reply = Some(reply.to_vec()),
+            Some(_) => context.reply_bytes(ticket, reply),
+        }
         for message in messages {
             self.publishers.add(message, context);
         }

@@ -80,11 +80,7 @@ impl Clients {
             }
             context.out.final_save = final_save;
         }
-        // The user may be deleted by now. Then its change must not spread when the nodes return.
-        let is_trusted =
-            !self.users.accounts.restricted() || !self.checks.catching_up.may_lack_users(context);
-        let spreads = holds_everywhere && is_trusted;
-        if spreads && !self.settings.is_standalone() && may_be_enabled(context) {
+        if holds_everywhere && !self.settings.is_standalone() && may_be_enabled(context) {
             self.change_everywhere(&effect, ticket, &bytes, context);
             *context.scratch = bytes;
             return;
