@@ -1,7 +1,7 @@
 //! All search indexes get ready, and equal their keys.
 
-use driftless_core::ReplicaView;
 use driftless_core::command::contents::each_index;
+use driftless_core::{NodeId, ReplicaView};
 
 use crate::check::index_is_derived::{NAME, audit, unready};
 use crate::excuse::Excuse;
@@ -39,6 +39,10 @@ fn find(
 fn other_catalog(world: &World) -> Option<String> {
     let mut first = None;
     let what = find(world, |node, view| {
+        // A learner that waits for its first snapshot has no keys at all.
+        if view.applied.0 == 0 && !view.config.is_voter(NodeId(node as u32 + 1)) {
+            return None;
+        }
         let mut own = Vec::new();
         let Ok(()) = each_index(view.store(), |words| {
             own.push(words.join(&b' ').escape_ascii().to_string());
