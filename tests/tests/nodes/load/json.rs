@@ -38,7 +38,8 @@ pub(super) fn snapshot(rdb: &[u8]) -> Vec<u8> {
 #[test]
 fn a_load_takes_documents_and_names_what_it_leaves_out() {
     let node = Node::start();
-    node.load(&node.write("dump.rdb", &rdb(3, "{\"n\":")), false, "damaged, in the key \"order\"");
+    let cut = node.write("dump.rdb", &rdb(3, "{\"n\":"));
+    node.load(&cut, false, "the document \"order\" is damaged");
     node.load(&node.write("dump.rdb", &rdb(4, ORDER)), false, "damaged, in the key \"order\"");
     let later = node.write("dump.rdb", &rdb(5, ORDER));
     node.load_in_part(&later, "Skipped keys of the module type ReJSON-RL in encoding 5: 1");
