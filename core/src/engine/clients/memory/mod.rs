@@ -202,7 +202,8 @@ impl Clients {
             false
         });
         held.commands += self.parked.memory() + self.cluster_wide.memory();
-        held.commands += self.publishers.memory();
+        held.add(self.publishers.holding());
+        held.replies += context.sessions.channels.reports.iter().map(|it| it.1.len()).sum::<usize>();
         held.sessions += self.tracking.count_memory(context);
         let copies = for_others + audience.local;
         let counts = [held.commands, held.replies, held.sessions + copies, held.output];

@@ -4,9 +4,8 @@
 //! order, and replies only once the subscribers have them. So a message for another partition
 //! waits here for these replies, even if its client has left.
 //!
-//! The messages of scripts come back with their reply, which waits for them unless it is large. It
-//! has counted their subscribers already. So if such a message fails, all subscribers are
-//! closed.
+//! The messages of scripts come back with their reply, which then waits for them. It has counted
+//! their subscribers already. So if such a message fails, all subscribers are closed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,7 +19,7 @@ use crate::ids::{ClientId, PartitionId};
 use crate::message::Ticket;
 use crate::replica::lose_events;
 use crate::resp::ArgsBuffer;
-use crate::session::Sender;
+use crate::session::{Holding, Sender};
 
 /// A client and its generation.
 type Publisher = (ClientId, u32);
@@ -76,8 +75,11 @@ impl Outgoing {
 }
 
 impl Publishers {
-    pub(in crate::engine::clients) fn memory(&self) -> usize {
-        self.messages().map(Outgoing::memory).sum()
+    /// Its replies count as unread: they leave even while leaders hold further large ones back.
+    pub(in crate::engine::clients) fn holding(&self) -> Holding {
+        let replies = self.messages().flat_map(|it| &it.script_reply).map(Vec::len).sum();
+        let all: usize = self.messages().map(Outgoing::memory).sum();
+        Holding { commands: all - replies, replies, unread: replies, ..Holding::default() }
     }
 
     /// Whether a message of a script has no reply yet.
@@ -200,13 +202,8 @@ impl Clients {
                 }
             }
         }
-        // Only in its session does a large reply slow down the later ones of a slow reader.
-        let may_wait = reply.len() <= context.sessions.room.small();
-        match messages.last_mut() {
-            None => return context.reply_bytes(ticket, reply),
-            Some(last) if may_wait => last.script_reply = Some(reply.to_vec()),
-            Some(_) => context.reply_bytes(ticket, reply),
-        }
+        let Some(last) = messages.last_mut() else { return context.reply_bytes(ticket, reply) };
+        last.script_reply = Some(reply.to_vec());
         for message in messages {
             self.publishers.add(message, context);
         }
