@@ -18,6 +18,7 @@ const AWAITED_PRE_VOTES: u32 = 3;
 /// The last pre-vote that a replica has granted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PreVote {
+    /// The term in which its candidate would stand.
     term: Term,
     /// Its number among those of that term, from 1.
     number: u32,
@@ -26,10 +27,10 @@ pub(super) struct PreVote {
 }
 
 impl Raft {
-    pub(super) fn note_pre_vote(&mut self, candidate: NodeId, at: Instant) {
-        let before = self.electing.pre_vote.filter(|it| it.term == self.term);
+    pub(super) fn note_pre_vote(&mut self, candidate: NodeId, term: Term, at: Instant) {
+        let before = self.electing.pre_vote.filter(|it| it.term == term);
         let number = before.map_or(1, |it| it.number.saturating_add(1));
-        self.electing.pre_vote = Some(PreVote { term: self.term, number, candidate, at });
+        self.electing.pre_vote = Some(PreVote { term, number, candidate, at });
     }
 
     /// The node that has the pre-vote of this replica, and may be syncing its own vote. It cannot
@@ -37,7 +38,7 @@ impl Raft {
     pub(super) fn expected_candidate<J>(&self, context: &Context<'_, J>) -> Option<NodeId> {
         let PreVote { term, number, candidate, at } = self.electing.pre_vote?;
         let sync = self.majority_sync_time(context);
-        let may_sync = term == self.term
+        let may_sync = term > self.term
             && number <= AWAITED_PRE_VOTES
             && sync > context.config.timing.heartbeat_every
             && context.now.since(at).0 < sync.0.saturating_mul(SYNCS_OF_VOTE);

@@ -154,7 +154,7 @@ impl Raft {
         if self.role == Role::PreCandidate {
             self.meet_rival(from, request, context);
         } else if passes_log_check {
-            self.note_pre_vote(from, context.now);
+            self.note_pre_vote(from, request.term, context.now);
         }
     }
 
