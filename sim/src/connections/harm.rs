@@ -38,6 +38,16 @@ pub(crate) struct Harm {
 }
 
 impl Clients<'_> {
+    /// An unchecked client runs a script that publishes.
+    pub(crate) fn expect_late_messages(&mut self) {
+        self.connections.harm.closes.has_late_messages = true;
+    }
+
+    /// A node stops without a warning.
+    pub(crate) fn expect_crash(&mut self) {
+        self.connections.harm.closes.crashed(self.machines.now);
+    }
+
     /// An engine with these limits has finished a turn.
     pub(crate) fn follow_harm(
         &mut self,

@@ -118,6 +118,8 @@ impl Crossing {
         self.sessions[client] =
             Some(Session { number, has_failed: false, is_ready: false, watched: None });
         if clients.machines.nodes[node].takes_clients() && clients.open(client, node) {
+            // An ambush may have chosen another node.
+            let node = clients.connections[client].node;
             let settings = clients.machines.client_settings(node, clients.options);
             if settings.is_some_and(|it| !it.ordered_pipelines) {
                 clients.connections.serializable.waives_order(number);

@@ -188,6 +188,9 @@ impl World {
         };
         tell!(self, Party::node(node), Kind::Process(Process::Down), "{word}");
         self.connections.heard.crashed(Moment(self.machines.now), node);
+        if !self.machines.nodes[node].retiring {
+            clients!(self).expect_crash();
+        }
         if how != Stop::Killed {
             self.lose_unsynced(node, how);
         }

@@ -27,8 +27,9 @@ pub(crate) struct StaysConnected {
     clients: BTreeMap<usize, Asked>,
     has_tracked: bool,
     /// Whether a client has sent the text of a script that publishes, or PUBLISH behind MULTI.
-    has_late_messages: bool,
-    /// When a client was last gone before the reply to an EXEC that publishes.
+    pub(crate) has_late_messages: bool,
+    /// When a node last crashed amid such messages, or a client was gone before the reply to an
+    /// EXEC that publishes.
     dropped_messages_at: Option<Time>,
     /// When a partition last got another leader.
     elected_at: Option<Time>,
@@ -106,7 +107,8 @@ impl StaysConnected {
         let publishes = |word: &&[u8]| {
             word.contains(&b'(') && word.windows(7).any(|it| it.eq_ignore_ascii_case(b"publish"))
         };
-        self.has_late_messages |= words.iter().any(publishes);
+        let is_told_to = spec.runs_script() && (has("publish") || has("spublish"));
+        self.has_late_messages |= is_told_to || words.iter().any(publishes);
         let asked = self.clients.entry(client).or_default();
         match spec.name {
             "quit" => asked.end = true,
@@ -183,6 +185,13 @@ impl StaysConnected {
     /// A connection has ended.
     pub(crate) fn gone(&mut self, now: Time, client: usize) {
         if self.clients.remove(&client).is_some_and(|asked| asked.execs.contains(&true)) {
+            self.dropped_messages_at = Some(now);
+        }
+    }
+
+    /// A node has stopped without a warning.
+    pub(crate) fn crashed(&mut self, now: Time) {
+        if self.has_late_messages {
             self.dropped_messages_at = Some(now);
         }
     }

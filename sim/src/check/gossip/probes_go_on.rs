@@ -26,6 +26,8 @@ pub(super) struct Probes {
     own: Option<Own>,
     /// The end of the present period.
     next_at: Option<Instant>,
+    /// Without a probe so far, the period ends at a random time up to this one.
+    first_by: Option<Instant>,
     /// The node that last passed an ack on: of each member, and of any.
     helpers: BTreeMap<NodeId, NodeId>,
     last_helper: Option<NodeId>,
@@ -78,6 +80,7 @@ impl Probes {
             self.follow_probe(step)?;
         } else {
             self.next_at = None;
+            self.first_by = None;
             self.passed_over.clear();
             self.own = None;
         }
@@ -223,6 +226,7 @@ impl Probes {
         let ends_at = step.awake.plus(scale(timing.probe_every));
         let asks_at = Some(step.awake.plus(scale(timing.probe_timeout)));
         self.next_at = Some(ends_at);
+        self.first_by = None;
         self.own = Some(Own { probe, incarnation: belief.incarnation, asks_at, ends_at });
         self.check_order(step, target, belief)
     }
@@ -255,10 +259,12 @@ impl Probes {
     fn check_rest(&mut self, step: &Step<'_>) -> Result<(), String> {
         if !step.is_member() || step.steadily_live().next().is_none() {
             self.next_at.take_if(|at| *at <= step.awake);
+            self.first_by = None;
             return Ok(());
         }
         let longest = step.turn.timing.probe_every.0 * u64::from(step.turn.timing.health_max + 1);
-        let due_at = *self.next_at.get_or_insert(step.awake.plus(Span(longest)));
+        let first_by = || *self.first_by.get_or_insert(step.awake.plus(Span(longest)));
+        let due_at = self.next_at.unwrap_or_else(first_by);
         require!(due_at > step.awake, "lets a period pass without a probe");
         Ok(())
     }

@@ -34,6 +34,7 @@ fn difference(world: &mut World, channel: &str) -> Option<String> {
     let name = channel.as_bytes();
     let message = TAG.as_bytes();
     let key = format!("beside {channel}");
+    clients!(world).expect_late_messages();
     let inside = count(world, &[b"EVAL", SCRIPT, b"1", key.as_bytes(), name, message])?;
     let outside = count(world, &[b"PUBLISH", name, message])?;
     (inside != outside).then(|| {

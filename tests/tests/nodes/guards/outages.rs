@@ -38,9 +38,10 @@ fn await_health(cluster: &Cluster, at: usize, is_ready: bool) {
 
 #[test]
 fn with_two_of_five_nodes_dead_the_others_are_ready_and_report_partial_writes() {
-    let mut cluster = Cluster::start(5, &["--patience-ms", "500", "--fsync", "never"]);
+    let flags = ["--patience-ms", "500", "--fsync", "never", "--eventual", "0"];
+    let mut cluster = Cluster::start(5, &flags);
     ring::settled(&cluster, 1);
-    let layout = ring::change(&cluster, &["set", "atomic-multi-key", "no"]);
+    let layout = ring::change(&cluster, &["set", "ack.0", "majority"]);
     let mut doomed = layout.held(3);
     doomed.retain(|partition| layout.held(4).contains(partition));
     (0..5).for_each(|at| await_health(&cluster, at, true));

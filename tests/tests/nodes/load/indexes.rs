@@ -342,7 +342,7 @@ fn compare_finds_a_key_that_only_the_target_leaves_out_of_an_index() {
     node.ask("ft.create books prefix 1 book: schema shelf tag");
     let store = "redis.call('hset',KEYS[1],'shelf',string.rep('x',1100000))";
     for side in [&source.node, &node] {
-        assert_eq!(run(&side.0, &["cli", "eval", store, "1", "book:1"], "").0, 0);
+        expect(run(&side.0, &["cli"], &format!("eval \"{store}\" 1 book:1\n")), 0, &[]);
     }
     node.ask(QUERY);
     let compare = Tool::start(&node, &["compare", &source.address]);

@@ -203,7 +203,8 @@ impl Clients {
         });
         held.commands += self.parked.memory() + self.cluster_wide.memory();
         held.add(self.publishers.holding());
-        held.replies += context.sessions.channels.reports.iter().map(|it| it.1.len()).sum::<usize>();
+        held.replies +=
+            context.sessions.channels.reports.iter().map(|it| it.1.len()).sum::<usize>();
         held.sessions += self.tracking.count_memory(context);
         let copies = for_others + audience.local;
         let counts = [held.commands, held.replies, held.sessions + copies, held.output];
