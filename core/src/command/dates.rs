@@ -18,7 +18,7 @@ use crate::time::WallTime;
 /// Begins a date. No reply to a read is a simple string that begins like this.
 const MARK: &[u8] = b"+@";
 /// Stands for the version of a key or field that has ended, and is not removed yet.
-const LATEST: Version = Version(u64::MAX);
+pub(crate) const LATEST: Version = Version(u64::MAX);
 /// The most changes that are searched for a missing key.
 const MOST_CHANGES: usize = 4_096;
 

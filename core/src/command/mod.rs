@@ -104,7 +104,7 @@ use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use counting::Counting;
 pub(crate) use cursor::{Cursor, ScanStep};
-pub(crate) use dates::Date;
+pub(crate) use dates::{Date, LATEST};
 pub(crate) use eventual::rewrites;
 pub use eventual::{Merging, Reason};
 pub(crate) use eventual::{Unmergeable, refusal_in_eventual};

@@ -77,6 +77,8 @@ struct LongOperation {
 pub(super) struct Applying {
     /// Where to continue in the next entry, if a part of it is applied.
     place: Option<Place>,
+    /// Whether it is amid the operations of a batch. `place` is unset meanwhile.
+    is_running: bool,
     /// The operations of the entry that is applied now, or of all entries of its batch.
     parts: Vec<u8>,
     /// Within a batch of several entries: the first of them that `parts` lacks. They stay in the
@@ -196,7 +198,9 @@ impl Replica {
                 let shared = self.base.raft.log.shared(index).filter(|_| !ends_parts).cloned();
                 let shared = shared.as_deref().map(|it| &it[entry::HEADER..]);
                 let committed = Committed { index, term, stamp };
+                self.applying.is_running = true;
                 self.apply_batch(committed, shared, place.unwrap_or_default(), outbox, context);
+                self.applying.is_running = false;
                 if self.is_within_entry() {
                     return;
                 }
@@ -378,6 +382,12 @@ impl Replica {
             None if !self.recalled.is_empty() => step_down::committed(self, waiter.origin, context),
             Some(_) | None => {}
         }
+    }
+
+    /// The last entry that has had any effect, also for a read between two operations.
+    pub(super) fn last_begun(&self) -> Index {
+        let is_within = self.applying.is_running || self.is_within_entry();
+        if is_within { self.base.applied.next() } else { self.base.applied }
     }
 
     /// The position that the store has reached. A write outside of turns counts as a whole entry.

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::command::{self, Date, Outcome, Reading, Scope, Spec};
+use crate::command::{self, Date, LATEST, Outcome, Reading, Scope, Spec};
 use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Request, scan};
 use crate::entry::Forwarded;
@@ -95,8 +95,9 @@ impl Replica {
     #[inline(always)]
     fn date(&self, read: &Request<'_>) -> Option<Date> {
         (read.manner == Manner::Dated).then(|| {
-            let applied = self.position().index;
+            let applied = self.last_begun();
             let newest = read.command().newest_version(&self.base.store, self.base.applied_at());
+            debug_assert!(newest == LATEST || index_of(newest) <= applied, "it has read no more");
             Date { term: self.base.raft.term(), applied, newest: index_of(newest).min(applied) }
         })
     }

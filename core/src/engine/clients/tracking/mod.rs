@@ -163,6 +163,10 @@ impl Tracking {
     pub(super) fn remove(&mut self, client: ClientId) {
         self.trackers.remove(client);
         self.pings.remove(client);
+        self.end_unused_pollers();
+    }
+
+    fn end_unused_pollers(&mut self) {
         if self.is_empty() {
             self.pollers.clear();
             self.bytes = 0;
@@ -431,6 +435,7 @@ impl Tracking {
                 context.reply(ticket, Proto::Resp2, |reply| reply.simple("OK"));
             }
         }
+        self.end_unused_pollers();
     }
 
     /// Forgets keys as if they had changed, while the tables are too large. The neighbours of the
