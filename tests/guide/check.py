@@ -11,8 +11,10 @@ from pathlib import Path
 
 from redis import RedisError
 
+import bad_days
 import bucket
 import by_hand
+import company
 import machines
 import released
 from cluster import SECRETS
@@ -21,9 +23,9 @@ from laptop import Operator
 from life import Life
 from shell import WORK, Failure, expect
 
-FIRST_STEPS = ["create", "setting", "backups", "application-password", "released"]
+FIRST_STEPS = ["create", "setting", "backups", "application-password", "wrong-edits", "released"]
 # These begin with machines of their own.
-BEGINNINGS = ["create", "upgrade", "released"]
+BEGINNINGS = ["create", "adopt", "upgrade", "released"]
 STEPS: dict[str, Callable[[Life], None]] = {
     "create": Life.create,
     "setting": Life.setting,
@@ -34,11 +36,21 @@ STEPS: dict[str, Callable[[Life], None]] = {
     "volume": Life.volume,
     "sudo-password": Life.sudo_password,
     "refusals": Life.refusals,
+    "wrong-edits": bad_days.wrong_edits,
+    "locked-out": bad_days.locked_out,
+    "machine-down": bad_days.machine_down,
+    "routine": company.routine,
+    "users": company.users,
+    "git": company.git,
+    "jump-host": company.jump_host,
     "add": lambda life: life.add("db4"),
     "reinstall": Life.reinstall,
     "replace": Life.replace,
     "lost-folder": Life.lose_folder,
     "restore": Life.restore,
+    "lost-majority": bad_days.lost_majority,
+    "own-certificates": company.own_certificates,
+    "adopt": company.adopt,
     "upgrade": released.upgrade,
     "released": lambda life: released.check_released_way(life.operator),
 }

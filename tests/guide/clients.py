@@ -14,6 +14,8 @@ WRITERS = {
     "Celery": "python /opt/applications/with_celery.py",
 }
 WORKER = "python -m celery --workdir /opt/applications --app with_celery worker --pool solo"
+# These get the values as they stand in the file, without a shell.
+AS_IN_DOCKER = ["redis-py", "worker"]
 # A crash costs an election. This also allows for a debug build on a busy machine. Celery waits for
 # seconds before each new connection, and a rolling restart may cut its worker off three times.
 LONGEST_PAUSE_S = {"redis-py": 20, "ioredis": 20, "Celery": 60}
@@ -35,9 +37,10 @@ class Applications:
         if self.running:
             self.check()
             self.stop()
-        self.operator.run("sudo install -D -m 644 cluster/ca.pem /etc/driftless/ca.pem")
         for name, program in (WRITERS | {"worker": WORKER}).items():
             script = f"set -a; . cluster/application.env; exec {program}"
+            if name in AS_IN_DOCKER:
+                script = f"exec env $(grep ^REDIS cluster/application.env) {program}"
             self.running[name] = self.operator.start(script)
             self.checked[name] = 0
         self.check()

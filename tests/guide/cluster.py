@@ -188,6 +188,9 @@ class Cluster:
                 if file.stat().st_mode & 0o077:
                     places[str(file)] = file.read_bytes()
         secrets = {name: self.valid[name] + self.revoked[name] for name in SECRETS}
+        revoked = [value.encode() for values in self.revoked.values() for value in values]
+        for file in files_in(home("cluster"), *(it.file("/etc/driftless") for it in self.machines())):
+            expect(not any(it in file.read_bytes() for it in revoked), f"{file} has a revoked secret")
         secrets["the key of the bucket"] = [bucket.VARIABLES["AWS_SECRET_ACCESS_KEY"]]
         secrets["a private key"] = ["PRIVATE KEY-----"]
         for place, content in places.items():

@@ -243,6 +243,7 @@ class Life:
         for machine in [MACHINES["db1"], MACHINES["db2"]]:
             expect(machine.node_process() == 0, f"the node of {machine.name} runs")
             machine.run(f"! systemctl is-enabled driftless && test -s {DATA}/node.toml")
+            machine.run("! grep -rE 'PASSWORD|password|PRIVATE KEY' /etc/driftless")
         self.reload_haproxy()
 
     def lose_folder(self) -> None:

@@ -5,6 +5,7 @@
 
 pub(super) mod advice;
 pub(super) mod authority;
+pub(super) mod certificates;
 pub(super) mod choices;
 pub(super) mod clients;
 pub(super) mod folder;
@@ -13,6 +14,7 @@ pub(super) mod host;
 pub(super) mod machine;
 pub(super) mod plan;
 pub(super) mod secrets;
+pub(super) mod users;
 
 use std::path::{Path, PathBuf};
 
@@ -197,7 +199,7 @@ pub(super) fn write_all(folder: &mut Folder, plan: &Plan) -> Result<(), Failure>
 }
 
 /// This many random bytes, in hexadecimal digits.
-fn random_hex(bytes: usize) -> Result<String, Failure> {
+pub(super) fn random_hex(bytes: usize) -> Result<String, Failure> {
     let mut random = vec![0; bytes];
     getrandom::fill(&mut random).map_err(|error| format!("cannot draw a secret: {error}"))?;
     Ok(HEXLOWER.encode(&random))

@@ -54,7 +54,7 @@ pub(super) fn read(
 }
 
 /// The only line of a file, without its end.
-fn secret_in(path: &Path) -> Result<String, String> {
+pub(super) fn secret_in(path: &Path) -> Result<String, String> {
     let text = unicode::read_file(path)
         .map_err(|error| format!("uid {} cannot read it: {error}", geteuid().as_raw()))?;
     let lines: Vec<_> = text.split(['\r', '\n']).filter(|it| !it.trim().is_empty()).collect();

@@ -105,7 +105,7 @@ fn authorities_in(options: &str) -> Result<Option<Pem>, &'static str> {
         let value = percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned();
         let given = match name {
             "ssl_cert_reqs" if matches!(&*value, "required" | "CERT_REQUIRED") => continue,
-            "ssl_check_hostname" if value.eq_ignore_ascii_case("true") => continue,
+            "ssl_check_hostname" if is_true(&value) => continue,
             "ssl_ca_certs" => Pem::file(Path::new(&value)),
             "ssl_ca_data" => Pem::within(Path::new("ssl_ca_data"), value),
             _ => return Err(UNKNOWN_OPTION),
@@ -115,6 +115,11 @@ fn authorities_in(options: &str) -> Result<Option<Pem>, &'static str> {
         }
     }
     Ok(authorities)
+}
+
+/// `docker run --env-file` keeps the backslash with which `application.env` escapes an `&`.
+fn is_true(value: &str) -> bool {
+    value.trim_end_matches('\\').eq_ignore_ascii_case("true")
 }
 
 #[cfg(test)]

@@ -24,12 +24,17 @@ impl Node {
         let mut was_lost = false;
         loop {
             sleep(LOOK_EVERY).await;
+            let outward = || {
+                let others: Vec<_> = others.borrow().values().map(SocketAddr::ip).collect();
+                self.settings.address_towards(&others)
+            };
             let wanted = if is_missing(first.ip()) {
                 if !has_had_it {
                     continue;
                 }
-                let others: Vec<_> = others.borrow().values().map(SocketAddr::ip).collect();
-                self.settings.address_towards(&others)
+                outward()
+            } else if self.settings.awaits_route() {
+                outward().or(Some(self.links.advertised().ip()))
             } else {
                 has_had_it = true;
                 Some(first.ip())

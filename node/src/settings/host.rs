@@ -1,5 +1,6 @@
 //! The host name of a node. Clients are sent to the name, and other nodes use an address.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use rustls::pki_types::DnsName;
@@ -51,7 +52,20 @@ impl Flags {
         let found = found.map(|it| it.ip()).min_by_key(rank);
         let is_hidden = found.is_some_and(|it| it.is_loopback()) && !means_loopback(name);
         let outward = if is_hidden { self.outward_address() } else { None };
+        if is_hidden && outward.is_none() && self.may_have_remote_peer() {
+            let problem =
+                format!("{name} is a loopback address here, and no route leads to a peer");
+            return Err(NodeError::system("finding its own address")(io::Error::other(problem)));
+        }
         Ok(Self { advertise: outward.or(found), ..self })
+    }
+
+    /// Without a network, the name of a peer may have no address yet.
+    fn may_have_remote_peer(&self) -> bool {
+        let is_local = |peer: &String| {
+            peer.to_socket_addrs().is_ok_and(|mut all| all.any(|it| !is_remote(it.ip())))
+        };
+        !self.peers.iter().flatten().all(is_local)
     }
 
     /// The address from which this machine reaches its peers, or else the rest of the network.
@@ -92,6 +106,12 @@ impl Settings {
         let is_usable = |it: &IpAddr| it.is_ipv4() == self.advertised.is_ipv4() && is_remote(*it);
         let found = targets.iter().copied().filter(is_usable).find_map(source_of_route);
         found.filter(|it| self.own.bind.is_unspecified() && !it.is_unspecified())
+    }
+
+    /// Whether it has a loopback address only because it started without peers and without a route.
+    pub(crate) fn awaits_route(&self) -> bool {
+        let is_hidden = self.own.advertise_name.as_deref().is_some_and(|it| !means_loopback(it));
+        is_hidden && self.advertised.ip().is_loopback() && self.own.peers.is_empty()
     }
 
     /// Refuses a loopback address, if peers on other machines are to reach this node there.

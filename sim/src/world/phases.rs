@@ -205,7 +205,9 @@ impl World {
         self.machines.settling = true;
         let most = self.options.phases.settle;
         // A move goes on until its node has noticed it.
-        self.run_while(self.machines.now + most, |world| world.machines.address_book.are_announced());
+        self.run_while(self.machines.now + most, |world| {
+            world.machines.address_book.are_announced()
+        });
         let mut detected = self.machines.now + self.machines.all_detected(&self.options);
         if self.options.phases.broken_links {
             // A refutation may reach a node only when it compares views with its one neighbour.

@@ -7,9 +7,9 @@ import uuid
 from celery import Celery  # type: ignore[import-not-found]
 from redis import Redis
 
-# Celery finds its broker and its result backend in the environment.
-app = Celery("with_celery")
-client = Redis.from_url(os.environ["REDIS_PY_URL"])
+url = os.environ["REDIS_PY_URL"]
+app = Celery("with_celery", broker=url, backend=url)
+client = Redis.from_url(url)
 
 
 @app.task(name="add")  # type: ignore[untyped-decorator]

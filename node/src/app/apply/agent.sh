@@ -10,6 +10,11 @@ program=/usr/local/bin/driftless
 stage=/run/driftless-apply
 # Exists from the installation of files that need a restart until that restart.
 outdated=/run/driftless-outdated
+# The files and the program with which the node has last served the operator.
+good=$etc/last-good
+good_program=/usr/local/bin/.driftless-last-good
+# Exists only during the start that accepts a loss.
+accepting=/run/systemd/system/driftless.service.d/accept-loss.conf
 
 fail() {
     echo "$*"
@@ -63,6 +68,7 @@ lock() {
 clean_up() {
     stop_listening
     rm -rf "$stage" "$program.new"
+    stop_accepting
 }
 
 survey() {
@@ -73,6 +79,7 @@ survey() {
         report program digest "$program"
         report version "$program" --version
     fi
+    report room check_room
     id=$(process_id)
     [ "${id:-0}" != 0 ] && [ -e "/proc/$id/exe" ] || return 0
     report variables cat "/proc/$id/environ"
@@ -83,6 +90,13 @@ survey() {
     elif health >/dev/null; then
         report ready true
     fi
+}
+
+check_room() {
+    place=$etc
+    [ -d $place ] || place=/etc
+    head -c 131072 /dev/zero >$place/.driftless-room || echo "the volume of $place is full or read-only"
+    rm -f $place/.driftless-room
 }
 
 health() {
@@ -218,9 +232,37 @@ install_file() {
         mkdir -p "$etc/replaced/$2"
         cp -pn "$place" "$etc/replaced/$2/" 2>/dev/null || [ -e "$etc/replaced/$2/$1" ]
     fi
-    install -m $mode "$stage/$1" "$place.new"
-    sync "$place.new"
-    mv -f "$place.new" "$place"
+    replace $mode "$stage/$1" "$place"
+    # The copies are for edits by hand. Their secrets may be revoked by now.
+    [ ! -d $etc/replaced ] || find $etc/replaced -name driftless.env -exec \
+        sed -i -E '/^[A-Z_]*(PASSWORD|SECRET|TOKEN)[A-Z_]*=/d' {} +
+}
+
+replace() {
+    install -m "$1" "$2" "$3.new"
+    sync "$3.new"
+    mv -f "$3.new" "$3"
+}
+
+# The node serves with these files, unless it has yet to start with them.
+keep_good() {
+    [ ! -e $outdated ] || return 0
+    mkdir -p $good
+    for name in "$@"; do
+        [ ! -e "$(place_of "$name")" ] || cp -p "$(place_of "$name")" $good/
+    done
+    [ "$(stat -c %i $program)" = "$(stat -c %i $good_program 2>/dev/null)" ] || ln -f $program $good_program
+}
+
+take_back() {
+    [ -e $good/driftless.env ] && [ -e $good_program ] || fail "it has no earlier settings"
+    [ "$1" != restart ] || : >$outdated
+    for file in "$good"/*; do
+        replace "$(stat -c %a "$file")" "$file" "$(place_of "${file##*/}")"
+    done
+    ln -f $good_program $program.back
+    mv -f $program.back $program 2>/dev/null || rm $program.back
+    if [ "$1" = restart ]; then start; else signal_node HUP; fi
 }
 
 signal_node() {
@@ -237,14 +279,64 @@ start() {
     rm -f "$outdated"
 }
 
-# Whether the machine starts a node of the cluster with this id. It may have gone to another one.
-is_enabled() {
-    grep -qsF " ($1) " "$etc/origin" || exit 1
-    systemctl is-enabled --quiet driftless || [ "$(process_id)" != 0 ]
+# Only this process gets the variable, and the machine remembers that it owes it a restart.
+start_accepting_loss() {
+    (umask 022 && mkdir -p "$(dirname $accepting)" &&
+        printf '[Service]\nEnvironment=DRIFTLESS_ACCEPT_LOSS=true\n' >$accepting)
+    start
+    : >$outdated
+    stop_accepting
 }
 
-disable() {
-    if (is_enabled "$1"); then systemctl disable --now driftless; fi
+stop_accepting() {
+    [ -e $accepting ] || return 0
+    : >$outdated
+    rm $accepting
+    systemctl daemon-reload
+}
+
+stop() {
+    systemctl disable --quiet --now driftless
+}
+
+found() {
+    "$program" found
+}
+
+# Stops the `driftless redis-server` that has this folder, for good, and gives the node a copy.
+adopt() {
+    id=$(find /proc/[0-9]*/fd -lname "$(realpath "$1")/lock" 2>/dev/null | cut -d / -f 3 | head -n 1)
+    if [ -n "$id" ]; then
+        unit=$(sed -n 's|^0::.*/\([^/]*\.service\)$|\1|p' "/proc/$id/cgroup")
+        if [ -n "$unit" ] && [ "$(systemctl show --property MainPID --value "$unit")" = "$id" ]; then
+            systemctl disable --quiet --now "$unit"
+        else
+            kill "$id"
+        fi
+    fi
+    flock -w 600 "$1/lock" true || fail "the server of $1 does not stop"
+    directory=$(real_directory "$2")
+    install -d -m 700 "$directory"
+    rm -rf "$directory/.adopting"
+    cp -R "$1" "$directory/.adopting" || { rm -rf "$directory/.adopting" && exit 1; }
+    # Systemd gives the files to the service only if their directory has another owner.
+    chown root: "$directory"
+    sync -f "$directory"
+    mv "$directory/.adopting"/* "$directory"
+    rm -r "$directory/.adopting"
+}
+
+# Whether the machine has the secrets of the cluster with this id. It may have gone to another one.
+has_secrets() {
+    grep -qsF " ($1) " "$etc/origin" && [ -e $etc/driftless.env ]
+}
+
+# The settings go last, because they show that there is work left.
+retire() {
+    (has_secrets "$1") || return 0
+    stop
+    rm -rf $etc/node.key $etc/applied.toml $etc/replaced $good $good_program $etc/driftless.env.*
+    rm $etc/driftless.env
 }
 
 last_words() {

@@ -2,59 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::time::Duration;
 
 use serde_json::Value;
 
 use super::decide::{LIVE, name_in_redis};
-use super::facts::{Cluster, Facts, Health, Member, Process};
+use super::dialer::Dialer;
+use super::facts::{Cluster, Facts, Health, Member, Process, Usage};
 use crate::app::init::choices::setting_in;
-use crate::app::init::folder::Folder;
-use crate::app::init::founding::{self, APPLICATION_USER};
 use crate::app::init::plan::Plan;
 use crate::app::init::secrets::Kind;
 use crate::app::resp::{Answer, Connection};
-use crate::app::secure::Secure;
 use crate::app::{Failure, ring};
 
-/// Time limit for one reply. A change may wait for an election.
-const PATIENCE: Duration = Duration::from_secs(15);
-
-/// How the operator reaches the nodes.
-#[derive(Debug)]
-pub(super) struct Dialer {
-    secure: Secure,
-    port: u16,
-}
-
-impl Dialer {
-    pub(super) fn new(folder: &Folder, plan: &Plan) -> Result<Self, Failure> {
-        Ok(Self { secure: founding::secure(folder, plan)?, port: plan.ports().redis })
-    }
-
-    /// `None`: the password is wrong.
-    pub(super) fn log_in(
-        &self,
-        host: &str,
-        user: &str,
-        password: &str,
-    ) -> io::Result<Option<Connection>> {
-        let mut connection = Connection::open_secure(&self.secure, host, self.port, PATIENCE)?;
-        match connection.ask(&["AUTH", user, password]) {
-            Ok(_) => Ok(Some(connection)),
-            Err(error) if error.to_string().starts_with("WRONGPASS") => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-}
-
 /// Completes the facts of the machines.
-pub(super) fn survey(folder: &Folder, plan: &Plan, facts: &mut Facts) -> Result<(), Failure> {
-    let dialer = Dialer::new(folder, plan)?;
-    let known = Known {
-        passwords: known_values(plan, facts, Kind::Password),
-        application_passwords: known_values(plan, facts, Kind::ApplicationPassword),
-    };
+pub(super) fn survey(dialer: &Dialer, plan: &Plan, facts: &mut Facts) {
+    let kinds = plan.secrets.kinds().into_iter();
+    let known: Vec<_> =
+        kinds.filter_map(|it| Some((it.user()?, known_values(plan, facts, it)))).collect();
     let mut operator = None;
     let mut problem = None;
     let mut has_gap = false;
@@ -63,7 +27,7 @@ pub(super) fn survey(folder: &Folder, plan: &Plan, facts: &mut Facts) -> Result<
             continue;
         };
         let host = node.host.name();
-        match known.survey_node(&dialer, host, process) {
+        match survey_node(dialer, host, &known, process) {
             Ok(Some(connection)) => operator = operator.or(Some(connection)),
             Ok(None) => problem = problem.or(Some(format!("{host}: WRONGPASS"))),
             Err(error) => {
@@ -74,15 +38,15 @@ pub(super) fn survey(folder: &Folder, plan: &Plan, facts: &mut Facts) -> Result<
         }
     }
     if let Some(mut connection) = operator.filter(|_| !has_gap) {
-        facts.cluster = survey_cluster(&mut connection).map_err(|error| error.to_string());
+        let users = known.iter().map(|(user, _)| *user);
+        facts.cluster = survey_cluster(&mut connection, users).map_err(|error| error.to_string());
     } else if let Some(problem) = problem {
         facts.cluster = Err(problem);
     }
-    Ok(())
 }
 
 /// The values of a password that the file, the records and the machines have.
-pub(super) fn known_values(plan: &Plan, facts: &Facts, kind: Kind) -> BTreeSet<String> {
+pub(super) fn known_values(plan: &Plan, facts: &Facts, kind: Kind<'_>) -> BTreeSet<String> {
     let mut values: BTreeSet<_> = plan.secrets.valid(kind).map(str::to_owned).collect();
     values.extend(facts.record().map(|it| it.values_of(kind)).unwrap_or_default());
     for machine in &facts.machines {
@@ -92,51 +56,57 @@ pub(super) fn known_values(plan: &Plan, facts: &Facts, kind: Kind) -> BTreeSet<S
     values
 }
 
-struct Known {
-    passwords: BTreeSet<String>,
-    application_passwords: BTreeSet<String>,
-}
-
-impl Known {
-    /// Returns a connection of `default`, unless no known password works.
-    fn survey_node(
-        &self,
-        dialer: &Dialer,
-        host: &str,
-        process: &mut Process,
-    ) -> io::Result<Option<Connection>> {
-        for password in &self.application_passwords {
-            if dialer.log_in(host, APPLICATION_USER, password)?.is_some() {
-                process.application_passwords.insert(password.clone());
-            }
+/// Returns a connection of `default`, unless none of its known passwords works.
+fn survey_node(
+    dialer: &Dialer,
+    host: &str,
+    known: &[(&str, BTreeSet<String>)],
+    process: &mut Process,
+) -> io::Result<Option<Connection>> {
+    let mut operator = None;
+    for (user, passwords) in known {
+        for password in passwords {
+            let Some(connection) = dialer.log_in(host, user, password)? else { continue };
+            process.logins.insert(((*user).to_owned(), password.clone()));
+            operator = operator.or(Some(connection).filter(|_| *user == "default"));
         }
-        let mut operator = None;
-        for password in &self.passwords {
-            if let Some(connection) = dialer.log_in(host, "default", password)? {
-                process.passwords.insert(password.clone());
-                operator = Some(connection);
-            }
-        }
-        let Some(mut connection) = operator else { return Ok(None) };
-        for setting in LIVE {
-            let pair = connection.ask(&["CONFIG", "GET", name_in_redis(setting)])?.to_json();
-            process.live.extend(pair[1].as_str().map(|value| (setting, value.to_owned())));
-        }
-        let saves = connection.info("persistence")?;
-        let is = |name: &str, value: &str| saves.get(name).is_some_and(|it| it == value);
-        process.lacks_backup = is("rdb_last_bgsave_status", "err") || is("rdb_last_save_time", "0");
-        Ok(Some(connection))
     }
+    let Some(mut connection) = operator else { return Ok(None) };
+    for setting in LIVE {
+        let pair = connection.ask(&["CONFIG", "GET", name_in_redis(setting)])?.to_json();
+        process.live.extend(pair[1].as_str().map(|value| (setting, value.to_owned())));
+    }
+    let saves = connection.info("persistence")?;
+    let is = |name: &str, value: &str| saves.get(name).is_some_and(|it| it == value);
+    process.lacks_backup = is("rdb_last_bgsave_status", "err") || is("rdb_last_save_time", "0");
+    let memory = connection.info("memory")?;
+    let bytes = |name: &str| memory.get(name).and_then(|it| it.parse().ok()).unwrap_or_default();
+    process.usage = Usage {
+        memory: bytes("driftless_memory_counted"),
+        memory_limit: bytes("maxmemory"),
+        system_memory: bytes("total_system_memory"),
+        data: bytes("driftless_data_bytes"),
+        has_full_disk: memory.get("driftless_full").is_some_and(|it| it == "disk"),
+    };
+    Ok(Some(connection))
 }
 
-fn survey_cluster(connection: &mut Connection) -> Result<Cluster, Failure> {
+fn survey_cluster<'a>(
+    connection: &mut Connection,
+    users: impl Iterator<Item = &'a str>,
+) -> Result<Cluster, Failure> {
     let status = ring::ask(connection, &["status"])?;
     let nodes = ring::ask(connection, &["nodes"])?;
     let member = |node: &Value| Member {
         number: node["node"].as_u64().unwrap_or_default() as usize,
         is_removed: node["state"] == "out",
         is_heard: node["heard"] == "yes",
+        has_replicas: node["replicas"] != 0 || node["ring-voter"] == "yes",
     };
+    let mut stored = BTreeMap::new();
+    for user in users {
+        stored.extend(stored_passwords(connection, user)?.map(|count| (user.to_owned(), count)));
+    }
     let fields = status.as_object().into_iter().flatten();
     let numbers: BTreeMap<_, _> =
         fields.filter_map(|(name, value)| Some((name.clone(), value.as_u64()?))).collect();
@@ -146,8 +116,7 @@ fn survey_cluster(connection: &mut Connection) -> Result<Cluster, Failure> {
         factor: number("factor")? as usize,
         partitions: number("partitions")? as u32,
         level: number("level")?,
-        stored_passwords: stored_passwords(connection, "default")?,
-        application_passwords: stored_passwords(connection, APPLICATION_USER)?,
+        stored_passwords: stored,
         numbers,
     })
 }

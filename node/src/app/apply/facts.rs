@@ -10,7 +10,7 @@ use crate::app::init::choices::{Variables, setting_in};
 use crate::app::init::folder::Folder;
 use crate::app::init::founding;
 use crate::app::init::machine::{ORIGIN, Origin, SETTINGS, UNIT};
-use crate::app::init::plan::{Node, Plan};
+use crate::app::init::plan::{Node, Plan, Values};
 use crate::app::init::secrets::{Kind, Secrets};
 use crate::app::own_node::parse_variables;
 
@@ -27,7 +27,7 @@ pub(super) type Files = BTreeMap<&'static str, String>;
 pub(super) struct Facts {
     /// Whether the folder has founded its cluster.
     pub(super) is_marked: bool,
-    /// The nodes that have a folder, also those whose entries the operator has deleted.
+    /// The nodes of the folder and of the last run, also those whose entries are deleted.
     pub(super) folders: Vec<Node>,
     /// The secrets that the folders of the nodes had first.
     pub(super) first_secrets: BTreeSet<String>,
@@ -37,8 +37,8 @@ pub(super) struct Facts {
     pub(super) machines: Vec<Machine>,
     /// The machines of `--remove` that do not answer.
     pub(super) silent: Vec<String>,
-    /// Those that still start a node of this cluster.
-    pub(super) enabled: Vec<String>,
+    /// Those that still have the secrets of this cluster.
+    pub(super) unretired: Vec<String>,
     /// Or why no node has told.
     pub(super) cluster: Result<Cluster, String>,
 }
@@ -50,13 +50,23 @@ pub(super) struct Machine {
     pub(super) program: Option<Build>,
     pub(super) record: Option<Record>,
     pub(super) data: Option<Data>,
-    /// What is wrong with the volume of the data directory.
-    pub(super) volume_problem: Option<String>,
+    /// The folder of the `redis-server` that `--adopt` names.
+    pub(super) adoptee: Option<Data>,
+    pub(super) obstacle: Option<Obstacle>,
     pub(super) process: Option<Process>,
 }
 
+/// Why a machine cannot be changed.
+#[derive(Clone, Debug)]
+pub(super) enum Obstacle {
+    /// The words of `ssh`. Nothing else is known of the machine.
+    Silent(String),
+    /// What is wrong with one of its volumes.
+    Volume(String),
+}
+
 /// One build of the program.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Build {
     pub(super) digest: String,
     pub(super) version: String,
@@ -81,14 +91,25 @@ pub(super) struct Process {
     /// Whether an interrupted `apply` owes it a restart.
     pub(super) is_outdated: bool,
     pub(super) health: Health,
-    /// The known passwords with which `default` logs in here.
-    pub(super) passwords: BTreeSet<String>,
-    /// The same for the user of applications.
-    pub(super) application_passwords: BTreeSet<String>,
+    /// The users and known passwords that log in here.
+    pub(super) logins: BTreeSet<(String, String)>,
     /// The values of the settings that `CONFIG SET` can change.
     pub(super) live: BTreeMap<&'static str, String>,
     /// Whether it has no backup yet, or its last one has failed.
     pub(super) lacks_backup: bool,
+    pub(super) usage: Usage,
+}
+
+/// Bytes, as `INFO memory` has them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Usage {
+    /// What counts against the limit of memory, and that limit.
+    pub(super) memory: u64,
+    pub(super) memory_limit: u64,
+    pub(super) system_memory: u64,
+    /// What counts against a third of the disk.
+    pub(super) data: u64,
+    pub(super) has_full_disk: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,10 +128,9 @@ pub(super) struct Cluster {
     pub(super) level: u64,
     /// The settings of the ring whose values are numbers.
     pub(super) numbers: BTreeMap<String, u64>,
-    /// How many passwords of `default` it stores. `None`: each node uses its setting.
-    pub(super) stored_passwords: Option<usize>,
-    /// How many the user of applications has. `None`: that user is missing or off.
-    pub(super) application_passwords: Option<usize>,
+    /// How many passwords it stores for each user of the file. It lacks those that are missing or
+    /// off, and `default` while each node uses its setting.
+    pub(super) stored_passwords: BTreeMap<String, usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -118,6 +138,8 @@ pub(super) struct Member {
     pub(super) number: usize,
     pub(super) is_removed: bool,
     pub(super) is_heard: bool,
+    /// Whether any majority depends on it.
+    pub(super) has_replicas: bool,
 }
 
 /// What `apply` leaves on each machine: the facts that nothing else there shows.
@@ -125,6 +147,10 @@ pub(super) struct Member {
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Record {
     pub(super) revision: u64,
+    /// A file must descend from one of these runs. The last one has written this record, and the
+    /// others count while it is unfinished. Release 0.7 has named no runs.
+    #[serde(default)]
+    pub(super) lineage: Vec<String>,
     pub(super) stage: Stage,
     /// The backup from which the cluster was begun.
     pub(super) restored: Option<String>,
@@ -134,6 +160,8 @@ pub(super) struct Record {
     pub(super) ring: BTreeMap<String, String>,
     /// The text of `init.toml`. Its secrets work.
     pub(super) file: String,
+    #[serde(default)]
+    pub(super) values: Values,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -141,6 +169,9 @@ pub(super) struct Revoked {
     /// See [`Kind::key`].
     pub(super) key: String,
     pub(super) value: String,
+    /// Whether only the settings of nodes still have it.
+    #[serde(default)]
+    pub(super) is_closed: bool,
 }
 
 /// How far the beginning of a cluster has come.
@@ -169,7 +200,7 @@ impl Facts {
             let zone = setting_in(&present, "zone").map(str::to_owned);
             folders.push(Node::new(origin.number, origin.host, zone));
             let first = parse_variables(&folder.read_first(&settings).unwrap_or_default());
-            let secrets = Kind::ALL.iter().filter_map(|it| setting_in(&first, it.setting()?));
+            let secrets = Kind::USUAL.iter().filter_map(|it| setting_in(&first, it.setting()?));
             first_secrets.extend(secrets.map(str::to_owned));
         }
         Ok(Self {
@@ -179,15 +210,25 @@ impl Facts {
             trusted: authority::trusted(folder)?,
             machines: Vec::new(),
             silent: Vec::new(),
-            enabled: Vec::new(),
+            unretired: Vec::new(),
             cluster: Err("no node is ready".to_owned()),
         })
     }
 
-    /// The record of the last run. An interrupted one may have reached only some machines.
     pub(super) fn record(&self) -> Option<&Record> {
-        let records = self.machines.iter().filter_map(|it| it.record.as_ref());
-        records.max_by_key(|record| (record.revision, record.stage))
+        Record::newest(&self.machines)
+    }
+
+    /// Takes the machines, and the nodes that their last run had.
+    pub(super) fn learn(&mut self, machines: Vec<Machine>) {
+        self.machines = machines;
+        for node in self.record().and_then(Record::plan).iter().flat_map(Plan::nodes) {
+            let name = node.host.name();
+            match self.folders.iter_mut().find(|it| it.host.name() == name) {
+                Some(known) => known.ssh.clone_from(&node.ssh),
+                None => self.folders.push(node.clone()),
+            }
+        }
     }
 
     pub(super) fn ready(&self) -> impl Iterator<Item = &Process> {
@@ -220,29 +261,55 @@ impl Machine {
     pub(super) fn ready(&self) -> Option<&Process> {
         self.process.as_ref().filter(|it| it.health >= Health::Ready)
     }
+
+    pub(super) fn is_silent(&self) -> bool {
+        matches!(self.obstacle, Some(Obstacle::Silent(_)))
+    }
 }
 
 impl Process {
     /// Whether it takes this value of a secret.
-    pub(super) fn accepts(&self, kind: Kind, value: &str) -> bool {
-        match kind {
-            Kind::Password => self.passwords.contains(value),
-            Kind::ApplicationPassword => self.application_passwords.contains(value),
-            Kind::ClusterSecret | Kind::MetricsToken => {
-                let mut settings = kind.setting().into_iter().chain(kind.previous_setting());
-                settings.any(|it| setting_in(&self.variables, it) == Some(value))
-            }
+    pub(super) fn accepts(&self, kind: Kind<'_>, value: &str) -> bool {
+        if let Some(user) = kind.user() {
+            return self.logins.contains(&(user.to_owned(), value.to_owned()));
         }
+        let mut settings = kind.setting().into_iter().chain(kind.previous_setting());
+        settings.any(|it| setting_in(&self.variables, it) == Some(value))
     }
 }
 
 impl Record {
+    /// That of the last run. Two interrupted runs may have left one revision on different machines.
+    pub(super) fn newest(machines: &[Machine]) -> Option<&Self> {
+        let records = || machines.iter().filter_map(|it| it.record.as_ref());
+        let copies =
+            |of: &Self| records().filter(|it| it.lineage.last() == of.lineage.last()).count();
+        records().max_by_key(|it| (it.revision, copies(it), it.stage))
+    }
+
+    /// Completes it with a file. Its lineage lacks the last run of that file until now.
+    pub(super) fn with_file(&self, plan: &Plan) -> Self {
+        let own = plan.ancestry.last();
+        let earlier = self.lineage.iter().filter(|it| Some(*it) != own);
+        Self {
+            revision: plan.revision,
+            lineage: earlier.chain(own).cloned().collect(),
+            file: plan.text().to_owned(),
+            values: plan.values.clone(),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn plan(&self) -> Option<Plan> {
+        Plan::parse(&self.file, self.values.clone()).ok()
+    }
+
     pub(super) fn secrets(&self) -> Option<Secrets> {
-        Plan::parse(&self.file).ok().map(|plan| plan.secrets)
+        self.plan().map(|plan| plan.secrets)
     }
 
     /// The values of a secret that worked in that run, or before it.
-    pub(super) fn values_of(&self, kind: Kind) -> Vec<String> {
+    pub(super) fn values_of(&self, kind: Kind<'_>) -> Vec<String> {
         let revoked = self.revoking.iter().filter(|it| it.key == kind.key());
         let mut values: Vec<_> = revoked.map(|it| it.value.clone()).collect();
         values.extend(self.secrets().iter().flat_map(|it| it.valid(kind)).map(str::to_owned));

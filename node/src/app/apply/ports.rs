@@ -1,4 +1,4 @@
-//! Checks the ports between the machines, and from the operator to each of them.
+//! Checks the ports between the machines.
 //!
 //! The hidden command `check-ports` runs on the machines. It stands in for a node that is down.
 
@@ -45,15 +45,15 @@ impl CheckPorts {
     }
 }
 
-/// Fails with the first machine that cannot reach another one.
+/// Fails with the first of these machines that cannot reach another one.
 pub(super) fn check(
     plan: &Plan,
     facts: &Facts,
     wanted: &Wanted,
-    shells: &mut [Shell],
+    shells: &mut [(usize, &mut Shell)],
 ) -> Result<(), String> {
     let outcome = check_while_listening(plan, facts, wanted, shells);
-    shells.iter_mut().try_for_each(|it| it.call(&["stop_listening"]).map(drop))?;
+    shells.iter_mut().try_for_each(|(_, it)| it.call(&["stop_listening"]).map(drop))?;
     outcome
 }
 
@@ -61,44 +61,44 @@ fn check_while_listening(
     plan: &Plan,
     facts: &Facts,
     wanted: &Wanted,
-    shells: &mut [Shell],
+    shells: &mut [(usize, &mut Shell)],
 ) -> Result<(), String> {
     let ports = plan.ports();
-    let mut for_operator = Vec::new();
-    let mut for_nodes = vec![Vec::new(); shells.len()];
-    for (at, node) in plan.nodes().iter().enumerate() {
-        let machine = &facts.machines[at];
-        let stands_in = machine.process.is_none() && wanted.machines[at].program.checks_ports();
+    let mut open = Vec::new();
+    for (at, shell) in shells.iter_mut() {
+        let machine = &facts.machines[*at];
+        let wanted = &wanted.machines[*at];
+        let host = &plan.nodes()[*at].host;
+        let stands_in = machine.process.is_none() && wanted.program.checks_ports();
         if stands_in {
-            let variables = parse_variables(&wanted.machines[at].files[SETTINGS]);
-            let own = [ports.redis, ports.http, ports.gossip].map(|port| format!("tcp/{port}"));
-            let datagrams = format!("udp/{}", ports.gossip);
+            let variables = parse_variables(&wanted.files[SETTINGS]);
             let bind = setting_in(&variables, "bind").unwrap_or("127.0.0.1");
-            shells[at].call(&["listen", bind, &own[0], &own[1], &own[2], &datagrams])?;
-        } else if machine.process.is_none() {
+            // The server that is about to be adopted has the port for clients.
+            let redis = machine.adoptee.is_none().then_some(ports.redis);
+            let own = redis.into_iter().chain([ports.http, ports.gossip]);
+            let own = own.map(|it| format!("tcp/{it}")).chain([format!("udp/{}", ports.gossip)]);
+            let own: Vec<_> = own.collect();
+            let own = own.iter().map(String::as_str);
+            shell.call(&["listen", bind].into_iter().chain(own).collect::<Vec<_>>())?;
+        } else if machine.ready().is_none() || facts.cluster.is_err() {
+            // The setting that has closed its ports may be what this run corrects.
             continue;
         }
-        let host = &node.host;
-        for_operator
-            .extend([ports.redis, ports.http].map(|it| format!("tcp/{}", host.for_clients(it))));
-        for_nodes[at]
-            .extend([ports.gossip, ports.http].map(|it| format!("tcp/{}", host.for_nodes(it))));
+        open.extend(
+            [ports.gossip, ports.http].map(|it| (*at, format!("tcp/{}", host.for_nodes(it)))),
+        );
         let running = machine
             .ready()
             .and_then(|process| machine.program.as_ref().filter(|it| it.digest == process.program));
         if stands_in || running.is_some_and(super::facts::Build::checks_ports) {
-            for_nodes[at].push(format!("udp/{}", host.for_nodes(ports.gossip)));
+            open.push((*at, format!("udp/{}", host.for_nodes(ports.gossip))));
         }
     }
-    if let Some(problem) = closed(&for_operator).first() {
-        return Err(format!("you cannot reach {problem}: open that port to your own machine"));
-    }
-    for (at, shell) in shells.iter_mut().enumerate() {
-        if !wanted.machines[at].program.checks_ports() {
+    for (at, shell) in shells {
+        if !wanted.machines[*at].program.checks_ports() {
             continue;
         }
-        let others = for_nodes.iter().enumerate().filter(|(other, _)| *other != at);
-        let targets = others.flat_map(|(_, ports)| ports).map(String::as_str);
+        let targets = open.iter().filter(|(other, _)| other != at).map(|(_, it)| it.as_str());
         let said = shell.call(&["reach"].into_iter().chain(targets).collect::<Vec<_>>())?;
         if let Some(problem) = said.lines().next() {
             let host = shell.host();

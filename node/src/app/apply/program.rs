@@ -8,6 +8,7 @@ use ring::digest::{SHA256, digest};
 use super::facts::Build;
 use super::shell::Shell;
 use crate::app::Failure;
+use crate::app::init::plan::FILE;
 
 #[derive(Debug)]
 pub(super) struct Program {
@@ -15,6 +16,14 @@ pub(super) struct Program {
     digest: String,
     /// Whether the operator has named it. Otherwise it is this program.
     is_named: bool,
+}
+
+/// The build that a machine gets, or the one that it keeps, and why.
+#[derive(Debug)]
+pub(super) enum Offer {
+    Taken(Build),
+    Unfit(Build, String),
+    Failed(Build, String),
 }
 
 impl Program {
@@ -25,39 +34,52 @@ impl Program {
         Ok(Self { bytes, digest, is_named: named.is_some() })
     }
 
-    /// Puts it beside the installed program. Returns the build that the machine should run, which
-    /// is the installed one if the operator's own does not run there.
+    /// Puts it beside the installed program. Returns the build that the machine should run.
     pub(super) fn offer(
         &self,
         shell: &mut Shell,
         installed: Option<&Build>,
-    ) -> Result<Build, String> {
-        if let Some(installed) = installed.filter(|it| it.digest == self.digest) {
-            return Ok(installed.clone());
-        }
-        let said = shell.send(&["receive_program"], &self.bytes)?;
+        pinned: Option<&str>,
+    ) -> Result<Offer, String> {
         let host = shell.host().to_owned();
-        let Some(version) = version_in(&said) else {
-            shell.call(&["drop_program"])?;
-            let kept = installed.filter(|_| !self.is_named).cloned();
-            let said = if said.starts_with("does not run") { &said } else { "is not driftless" };
-            return kept.ok_or_else(|| {
-                format!("{host}: the program {said}: name a build for that machine as --program")
-            });
-        };
-        let newer = installed.filter(|it| numbers(&it.version) > numbers(&version));
-        if let Some(newer) = newer.filter(|_| !self.is_named) {
-            return Err(format!(
-                "{host} has version {}, and this program is {version}: use the newer one, or go \
-                 back by naming the older one as --program",
-                newer.version
-            ));
+        let is_allowed = |version: &str| pinned.is_none_or(|it| it == version);
+        let kept = installed.filter(|it| is_allowed(&it.version)).cloned();
+        if let Some(same) = kept.as_ref().filter(|it| it.digest == self.digest) {
+            return Ok(Offer::Taken(same.clone()));
         }
-        Ok(Build { digest: self.digest.clone(), version })
+        let problem = match shell.send(&["receive_program"], &self.bytes) {
+            Ok(said) => match version_in(&said) {
+                Some(version) if is_allowed(&version) => {
+                    self.refuse_older(&host, &version, installed.filter(|_| pinned.is_none()))?;
+                    return Ok(Offer::Taken(Build { digest: self.digest.clone(), version }));
+                }
+                Some(version) => {
+                    format!("is {version}, but {FILE} pins {}", pinned.unwrap_or_default())
+                }
+                None if said.starts_with("does not run") => said,
+                None => "is not driftless".to_owned(),
+            },
+            Err(problem) => {
+                shell.call(&["drop_program"])?;
+                return kept.map(|it| Offer::Failed(it, problem.clone())).ok_or(problem);
+            }
+        };
+        shell.call(&["drop_program"])?;
+        match kept.filter(|_| !self.is_named) {
+            Some(kept) => Ok(Offer::Unfit(kept, format!("this one {problem}"))),
+            None => Err(format!("{host}: the program {problem}: name a fitting one as --program")),
+        }
     }
 
-    pub(super) fn is(&self, build: &Build) -> bool {
-        self.digest == build.digest
+    fn refuse_older(&self, host: &str, own: &str, installed: Option<&Build>) -> Result<(), String> {
+        match installed.filter(|it| numbers(&it.version) > numbers(own) && !self.is_named) {
+            Some(newer) => Err(format!(
+                "{host} has version {}, and this program is {own}: use the newer one, or go back \
+                 by naming the older one as --program",
+                newer.version
+            )),
+            None => Ok(()),
+        }
     }
 }
 

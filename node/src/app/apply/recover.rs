@@ -1,16 +1,17 @@
-//! `apply --recover`: writes a lost folder again, from the machines. It changes none of them.
+//! Writes a lost folder again, or completes one, from the machines. It changes none of them.
 
-use std::path::Path;
+use std::path::{Component, Path};
 
-use super::facts::Machine;
-use super::shell::{Closed, Shell, SudoPassword};
+use super::facts::{Machine, Record};
+use super::shell::{Shell, SudoPassword};
 use super::site;
+use super::ssh::Closed;
 use crate::app::Failure;
 use crate::app::init::authority::{self, NODE_CERTIFICATE, NODE_KEY, TRUSTED};
 use crate::app::init::choices::{Variables, setting_in};
 use crate::app::init::folder::{Access, Folder};
 use crate::app::init::host::Host;
-use crate::app::init::machine::{ORIGIN, Origin, file_of};
+use crate::app::init::machine::{ORIGIN, Origin, SETTINGS, file_of};
 use crate::app::init::plan::{Beginning, Node, Plan};
 use crate::app::init::secrets::Kind;
 use crate::app::init::{advice, clients, founding, write_all};
@@ -21,32 +22,23 @@ pub(super) fn run(root: &Path, hosts: &[String]) -> Result<(), Failure> {
     for host in hosts {
         machines.push(survey(host, password)?);
     }
-    let recorded = newest_file(&machines).map(Plan::parse).transpose()?;
+    let recorded = newest_plan(&machines)?;
     for node in recorded.iter().flat_map(Plan::nodes) {
-        let host = node.host.name();
         // A machine that is missing here gets a new key and certificate later.
-        if !hosts.iter().any(|it| it == host) {
-            machines.extend(survey(host, password).inspect_err(|problem| say!("Note: {problem}.")));
+        if machine_of(&machines, node.number).is_none() {
+            let machine = survey(node.ssh_name(), password);
+            machines.extend(machine.inspect_err(|problem| say!("Note: {problem}.")));
         }
     }
     // A machine that was down in the last runs has an older file.
-    let plan =
-        newest_file(&machines).map_or_else(|| reconstruct(&machines), |it| Ok(Plan::parse(it)?))?;
+    let plan = newest_plan(&machines)?.map_or_else(|| reconstruct(&machines), Ok)?;
     let mut folder = Folder::create(root)?.applied();
-    let trusted = machines.iter().find_map(|it| it.files.get(TRUSTED));
-    folder.put(TRUSTED, trusted.ok_or("no machine has ca.pem")?.clone(), Access::Anybody)?;
+    machines.retain(|it| it.origin().is_some_and(|origin| origin.id == plan.id));
+    take_certificates(&mut folder, &plan, &machines)?;
     for node in plan.nodes() {
         folder.put(&file_of(node, ORIGIN), Origin::text(&plan, node), Access::Anybody)?;
-        let is_own = |it: Origin| it.id == plan.id && it.number == node.number;
-        let Some(machine) = machines.iter().find(|it| it.origin().is_some_and(is_own)) else {
-            continue;
-        };
-        for (name, access) in [(NODE_KEY, Access::Owner), (NODE_CERTIFICATE, Access::Anybody)] {
-            if let Some(text) = machine.files.get(name) {
-                folder.put(&file_of(node, name), text.clone(), access)?;
-            }
-        }
     }
+    write_secret_files(&mut folder, &plan)?;
     founding::mark(&mut folder)?;
     if recorded.is_some() {
         plan.nodes().iter().try_for_each(|node| authority::introduce(&mut folder, node))?;
@@ -68,8 +60,60 @@ pub(super) fn run(root: &Path, hosts: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Completes a folder that has only `init.toml`, as a clone of a repository does.
+pub(super) fn complete(
+    folder: &mut Folder,
+    plan: &Plan,
+    machines: &[Machine],
+) -> Result<(), Failure> {
+    let is_own =
+        |it: &&Machine| it.record.is_some() && it.origin().is_some_and(|it| it.id == plan.id);
+    take_certificates(folder, plan, &machines.iter().filter(is_own).cloned().collect::<Vec<_>>())
+}
+
+/// Takes the authorities, and the key and certificate of each node, unless the folder has them.
+fn take_certificates(
+    folder: &mut Folder,
+    plan: &Plan,
+    machines: &[Machine],
+) -> Result<(), Failure> {
+    let newest = machines.iter().max_by_key(|it| it.record.as_ref().map(|it| it.revision));
+    if let Some(text) = newest.and_then(|it| it.files.get(TRUSTED)).filter(|_| !folder.has(TRUSTED))
+    {
+        folder.put(TRUSTED, text.clone(), Access::Anybody)?;
+    }
+    for node in plan.nodes() {
+        let is_known = folder.has(&file_of(node, ORIGIN)) && folder.has(&file_of(node, SETTINGS));
+        let Some(machine) = machine_of(machines, node.number).filter(|_| !is_known) else {
+            continue;
+        };
+        for (name, access) in [(NODE_KEY, Access::Owner), (NODE_CERTIFICATE, Access::Anybody)] {
+            if let Some(text) = machine.files.get(name) {
+                folder.put(&file_of(node, name), text.clone(), access)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Writes those that lie in the folder. Other sources are the operator's.
+fn write_secret_files(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
+    let is_within =
+        |path: &&str| Path::new(path).components().all(|it| matches!(it, Component::Normal(_)));
+    for (source, value) in &plan.values {
+        if let Some(path) = source.strip_prefix("file ").filter(is_within) {
+            folder.put(path, format!("{value}\n"), Access::Owner)?;
+        }
+    }
+    Ok(())
+}
+
+fn machine_of(machines: &[Machine], number: usize) -> Option<&Machine> {
+    machines.iter().find(|it| it.origin().is_some_and(|origin| origin.number == number))
+}
+
 fn survey(host: &str, password: &mut SudoPassword) -> Result<Machine, String> {
-    let shell = Shell::open(host, password);
+    let shell = Shell::open((host, host), &[], password);
     let mut shell =
         shell.map_err(|(Closed::Silent(problem) | Closed::Refused(problem))| problem)?;
     let machine = site::survey(&mut shell, &Variables::new())?;
@@ -79,9 +123,8 @@ fn survey(host: &str, password: &mut SudoPassword) -> Result<Machine, String> {
     Ok(machine)
 }
 
-fn newest_file(machines: &[Machine]) -> Option<&str> {
-    let records = machines.iter().filter_map(|it| it.record.as_ref());
-    records.max_by_key(|it| it.revision).map(|it| it.file.as_str())
+fn newest_plan(machines: &[Machine]) -> Result<Option<Plan>, String> {
+    Record::newest(machines).map(|it| Plan::parse(&it.file, it.values.clone())).transpose()
 }
 
 /// The file of machines that `install.sh` has set up. The first `apply` takes over their other
@@ -98,9 +141,9 @@ fn reconstruct(machines: &[Machine]) -> Result<Plan, Failure> {
         first_port: setting("port").unwrap_or("6379").parse()?,
         founders,
     })?;
-    for kind in Kind::ALL {
+    for kind in Kind::USUAL {
         if let Some(value) = kind.setting().and_then(setting) {
-            plan.set_secret(kind.key(), value)?;
+            plan.set_secret(kind, value)?;
         }
     }
     for (machine, variables) in machines.iter().zip(&all) {

@@ -1,8 +1,8 @@
 //! The thin half of `apply`: carries out the steps in order, and stops at the first trouble.
 
+mod trial;
 mod waiting;
 
-use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -10,48 +10,50 @@ use driftless_core::ring::{Kind as KeyspaceKind, Setting};
 use serde_json::Value;
 
 use self::waiting::{Pending, patiently};
-use super::cluster::{Dialer, stored_passwords};
-use super::decide::{Wanted, name_in_redis};
-use super::facts::Record;
-use super::site::{RECORD, Site};
-use super::step::{Afterwards, Installation, Step, Target, Tuning};
-use crate::app::init::authority::{NODE_CERTIFICATE, NODE_KEY};
+use super::cluster::{known_values, stored_passwords};
+use super::decide::{Decision, Wanted};
+use super::dialer::Dialer;
+use super::facts::{Facts, Record};
+use super::site::{RECORD, Site, data_directory};
+use super::step::{Afterwards, Installation, Step, Target};
 use crate::app::init::folder::Folder;
-use crate::app::init::machine::{SETTINGS, file_of};
+use crate::app::init::machine::SETTINGS;
 use crate::app::init::plan::Plan;
 use crate::app::init::secrets::Kind;
-use crate::app::init::{clients, founding};
+use crate::app::init::{clients, founding, users};
 use crate::app::own_node::parse_variables;
 use crate::app::resp::Connection;
 use crate::app::{Failure, ring};
 
 /// How long a node or a command may show no progress.
-const PATIENCE: Duration = Duration::from_mins(2);
+const PATIENCE: Duration = Duration::from_mins(1);
 /// The same for replicas that move, and for a backup. Neither shows progress within a partition.
 const PATIENCE_WITH_DATA: Duration = Duration::from_hours(2);
 
 #[derive(Debug)]
 pub(super) struct Runner<'a> {
     plan: &'a Plan,
+    facts: &'a Facts,
     wanted: &'a Wanted,
+    decision: &'a Decision,
     folder: &'a mut Folder,
     site: &'a mut Site,
-    /// Those with which `default` may log in at some node.
-    passwords: BTreeSet<String>,
+    dialer: Dialer,
 }
 
 impl<'a> Runner<'a> {
     pub(super) fn new(
-        plan: &'a Plan,
-        wanted: &'a Wanted,
+        (plan, facts): (&'a Plan, &'a Facts),
+        (wanted, decision): (&'a Wanted, &'a Decision),
         folder: &'a mut Folder,
         site: &'a mut Site,
-        passwords: BTreeSet<String>,
-    ) -> Self {
-        Self { plan, wanted, folder, site, passwords }
+    ) -> Result<Self, Failure> {
+        let dialer = site.dialer(folder, plan)?;
+        Ok(Self { plan, facts, wanted, decision, folder, site, dialer })
     }
 
-    pub(super) fn carry_out(mut self, steps: &[Step]) -> Result<(), Failure> {
+    pub(super) fn carry_out(mut self) -> Result<(), Failure> {
+        let steps = &self.decision.steps;
         for (done, step) in steps.iter().enumerate() {
             say!("[{}/{}] {step}", done + 1, steps.len());
             self.take(step).map_err(|error| {
@@ -63,21 +65,30 @@ impl<'a> Runner<'a> {
 
     fn take(&mut self, step: &Step) -> Result<(), Failure> {
         match step {
-            Step::Grant { kind, passwords, replace_setting } => {
-                self.grant(*kind, passwords, *replace_setting)
+            Step::Grant { user, passwords, replace_setting } => {
+                self.grant(user, passwords, *replace_setting)
             }
+            Step::DefineUser(user) => self.anywhere(|it| Ok(users::define(it, self.plan, user)?)),
             Step::WriteFolder => self.folder.commit().map(drop),
             Step::Record(record) => self.record(record),
-            Step::Revoke { kind, passwords } => self.revoke(*kind, passwords),
+            Step::Revoke { user, passwords } => self.revoke(user, passwords),
+            Step::DeleteUser(user) => {
+                self.anywhere(|it| Ok(it.ask(&["ACL", "DELUSER", user]).map(drop)?))
+            }
             Step::FollowSetting => self.follow_setting(),
             Step::Tune { target, settings } => self.tune(target, settings),
             Step::Install(installation) => self.install(installation),
-            Step::Start(target) => self.start(target.at),
-            Step::Restart(target) => self.restart(target.at),
+            Step::Start(target) => self.start(target),
+            Step::AcceptLoss(target) => self.call(target.at, &["start_accepting_loss"]),
+            Step::Stop(target) => {
+                self.await_others(target).and_then(|()| self.call(target.at, &["stop"]))
+            }
+            Step::Adopt { target, folder } => self.adopt(target, folder),
+            Step::Restart(target) => self.restart(target),
             Step::Await(target) => self.await_node(target.at),
-            Step::Found => founding::order(self.folder, self.plan).map(drop),
+            Step::Found => self.call(0, &["found"]),
             Step::Load { backup } => self.load(backup),
-            Step::SetUp => self.anywhere(|it| Ok(founding::set_up(it, self.plan)?)),
+            Step::SetUp => self.anywhere(|it| Ok(users::set_up(it, self.plan)?)),
             Step::SetRing { name, value } => self.set_ring(name, value),
             Step::Settle => self.settle(&Value::Null),
             Step::Retire { number, host, .. } => self.retire(*number, host),
@@ -88,49 +99,71 @@ impl<'a> Runner<'a> {
         }
     }
 
+    fn call(&mut self, at: usize, words: &[&str]) -> Result<(), Failure> {
+        Ok(self.site.shell(at).call(words).map(drop)?)
+    }
+
+    /// The positions of the machines that are not away.
+    fn present(&self) -> impl Iterator<Item = usize> + use<'a> {
+        let away = &self.decision.away;
+        (0..self.plan.nodes().len()).filter(|at| !away.contains(at))
+    }
+
     fn record(&mut self, record: &Record) -> Result<(), Failure> {
-        let file = self.plan.text().to_owned();
-        let text =
-            toml::to_string(&Record { revision: self.plan.revision, file, ..record.clone() })?;
-        for shell in &mut self.site.shells {
-            shell.send(&["receive_file", RECORD], text.as_bytes())?;
-            shell.call(&["install_files", "reload", "0", RECORD])?;
+        let text = toml::to_string(&record.with_file(self.plan))?;
+        for at in self.present() {
+            self.site.shell(at).send(&["receive_file", RECORD], text.as_bytes())?;
+            self.call(at, &["install_files", "reload", "0", RECORD])?;
         }
         Ok(())
     }
 
     fn install(&mut self, installation: &Installation) -> Result<(), Failure> {
         let Installation { target, files, has_program, then, .. } = installation;
-        let then = if *then == Afterwards::Restart { "restart" } else { "reload" };
+        let is_restarted = self.decision.steps.contains(&Step::Restart(target.clone()));
+        let is_last = *has_program || files.contains(&SETTINGS);
+        let then = if is_restarted && is_last { Afterwards::Restart } else { *then };
         let revision = self.plan.revision.to_string();
-        let mut words = vec!["install_files", then, &revision];
+        let mut words = vec!["install_files", then.word(), &revision];
         words.extend(has_program.then_some("program"));
         words.extend(files);
-        self.site.shells[target.at].call(&words)?;
-        Ok(())
+        if then == Afterwards::Reload {
+            return self.on_trial(target, then, |it| it.call(target.at, &words));
+        }
+        self.keep_good(target)?;
+        self.call(target.at, &words)
     }
 
-    fn start(&mut self, at: usize) -> Result<(), Failure> {
-        let shell = &mut self.site.shells[at];
+    fn adopt(&mut self, target: &Target, folder: &str) -> Result<(), Failure> {
+        let variables = parse_variables(&self.wanted.machines[target.at].files[SETTINGS]);
+        self.call(target.at, &["adopt", folder, data_directory(&variables)])
+    }
+
+    fn start(&mut self, target: &Target) -> Result<(), Failure> {
         // It may have begun to serve since the plan was made.
-        if shell.call(&["health", "--caught-up"]).is_ok() {
-            return self.restart(at);
+        if self.call(target.at, &["health", "--caught-up"]).is_ok() {
+            return self.restart(target);
         }
-        shell.call(&["start"])?;
-        Ok(())
+        self.call(target.at, &["start"])
     }
 
-    fn restart(&mut self, at: usize) -> Result<(), Failure> {
-        for other in (0..self.site.shells.len()).filter(|other| *other != at) {
-            self.await_node(other)?;
-        }
-        self.site.shells[at].call(&["start"])?;
-        self.await_node(at)
+    fn restart(&mut self, target: &Target) -> Result<(), Failure> {
+        self.await_others(target)?;
+        self.on_trial(target, Afterwards::Restart, |it| {
+            it.call(target.at, &["start"])?;
+            it.await_node(target.at)
+        })
+    }
+
+    fn await_others(&mut self, target: &Target) -> Result<(), Failure> {
+        let down = &self.decision.down;
+        let mut others = self.present().filter(|at| *at != target.at && !down.contains(at));
+        others.try_for_each(|at| self.await_node(at))
     }
 
     /// Waits until a node has caught up. Fails at once if its process has ended.
     fn await_node(&mut self, at: usize) -> Result<(), Failure> {
-        let shell = &mut self.site.shells[at];
+        let shell = self.site.shell(at);
         let host = shell.host().to_owned();
         patiently(PATIENCE, || {
             let Err(said) = shell.call(&["health", "--caught-up"]) else { return Ok(()) };
@@ -145,28 +178,12 @@ impl<'a> Runner<'a> {
         })
     }
 
-    fn tune(&self, target: &Target, settings: &[Tuning]) -> Result<(), Failure> {
-        let mut connection = self.connect(&target.host)?;
-        for Tuning { setting, to, .. } in settings {
-            let name = name_in_redis(setting);
-            match connection.ask(&["CONFIG", "SETLOCAL", name, to]) {
-                // Until then, CONFIG SET changes one node.
-                Err(error) if is_before_ring_upgrade(&error.to_string()) => {
-                    connection.ask(&["CONFIG", "SET", name, to])?
-                }
-                reply => reply?,
-            };
-        }
-        Ok(())
-    }
-
     fn grant(
         &self,
-        kind: Kind,
+        user: &str,
         passwords: &[String],
         replace_setting: bool,
     ) -> Result<(), Failure> {
-        let user = kind.user().expect("only users have passwords");
         let mut command = ["ACL", "SETUSER", user].map(str::to_owned).to_vec();
         command.extend(replace_setting.then(|| "resetpass".to_owned()));
         command.extend(passwords.iter().map(|it| format!(">{it}")));
@@ -174,8 +191,7 @@ impl<'a> Runner<'a> {
         passwords.iter().try_for_each(|it| self.await_login(user, it, true))
     }
 
-    fn revoke(&self, kind: Kind, passwords: &[String]) -> Result<(), Failure> {
-        let user = kind.user().expect("only users have passwords");
+    fn revoke(&self, user: &str, passwords: &[String]) -> Result<(), Failure> {
         for password in passwords {
             self.anywhere(|it| match it.ask(&["ACL", "SETUSER", user, &format!("<{password}")]) {
                 Err(error) if !error.to_string().contains("does not exist") => Err(error.into()),
@@ -183,7 +199,7 @@ impl<'a> Runner<'a> {
             })?;
             self.await_login(user, password, false)?;
         }
-        for host in self.hosts() {
+        for host in self.dialer.hosts() {
             // A node that takes no connection has none either, or is about to be restarted.
             if let Ok(mut connection) = self.connect(host) {
                 match connection.ask(&["CLIENT", "KILL", "USER", user]) {
@@ -198,9 +214,8 @@ impl<'a> Runner<'a> {
 
     /// Waits until no node that answers gives the wrong verdict on a password.
     fn await_login(&self, user: &str, password: &str, should_work: bool) -> Result<(), Failure> {
-        let dialer = Dialer::new(self.folder, self.plan)?;
-        self.hosts().try_for_each(|host| {
-            patiently(PATIENCE, || match dialer.log_in(host, user, password) {
+        self.dialer.hosts().try_for_each(|host| {
+            patiently(PATIENCE, || match self.dialer.log_in(host, user, password) {
                 Ok(login) if login.is_some() != should_work => {
                     Err(Pending::Waits(format!("{host} has not learned of the change yet")))
                 }
@@ -225,12 +240,12 @@ impl<'a> Runner<'a> {
         variables.retain(|name, _| !name.starts_with("DRIFTLESS_") || name.contains("S3_"));
         let mut load = Command::new(std::env::current_exe()?);
         load.arg("cli").arg("--url").arg(self.folder.path(clients::CONNECTION));
-        if let Some(node) = founding::node_that_demands_certificates(self.plan) {
-            load.arg("--cert").arg(self.folder.path(&file_of(node, NODE_CERTIFICATE)));
-            load.arg("--key").arg(self.folder.path(&file_of(node, NODE_KEY)));
-        }
+        let host = self.plan.nodes()[0].host.name();
+        let (_, (address, port)) = self.dialer.open(host)?;
+        load.args(["-h", &address, "-p", &port.to_string(), "--tls", "--sni", host]);
         load.arg(format!("--load={backup}"));
-        load.arg(format!("--keep-passwords=default,{}", founding::APPLICATION_USER));
+        let users: Vec<_> = self.plan.application_users().collect();
+        load.arg(format!("--keep-passwords=default,{}", users.join(",")));
         let status = load.envs(variables).stdin(Stdio::null()).status()?;
         if status.success() { Ok(()) } else { Err("the backup is not loaded".into()) }
     }
@@ -245,8 +260,8 @@ impl<'a> Runner<'a> {
     }
 
     fn disable(&mut self, host: &str) -> Result<(), Failure> {
-        if let Some(shell) = self.site.leaving.iter_mut().find(|it| it.host() == host) {
-            shell.call(&["disable", &self.plan.id])?;
+        if let Some(shell) = self.site.leaving(host) {
+            shell.call(&["retire", &self.plan.id])?;
         }
         Ok(())
     }
@@ -306,7 +321,7 @@ impl<'a> Runner<'a> {
         &self,
         mut action: impl FnMut(&mut Connection) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let mut hosts = self.hosts().cycle();
+        let mut hosts = self.dialer.hosts().cycle();
         let mut last_problem = String::new();
         let outcome = patiently(PATIENCE, || {
             let host = hosts.next().expect("a cluster has a node");
@@ -327,20 +342,15 @@ impl<'a> Runner<'a> {
     }
 
     fn connect(&self, host: &str) -> Result<Connection, Failure> {
-        let dialer = Dialer::new(self.folder, self.plan)?;
         let current = self.plan.secrets.current(Kind::Password);
-        let others = self.passwords.iter().map(String::as_str).filter(|it| *it != current);
+        let known = known_values(self.plan, self.facts, Kind::Password);
+        let others = known.iter().map(String::as_str).filter(|it| *it != current);
         for password in [current].into_iter().chain(others) {
-            if let Some(connection) = dialer.log_in(host, "default", password)? {
+            if let Some(connection) = self.dialer.log_in(host, "default", password)? {
                 return Ok(connection);
             }
         }
         Err(format!("{host} refuses the password").into())
-    }
-
-    /// All machines whose nodes may run.
-    fn hosts(&self) -> impl Iterator<Item = &str> + Clone {
-        self.site.shells.iter().chain(&self.site.leaving).map(super::shell::Shell::host)
     }
 }
 
@@ -350,9 +360,4 @@ fn is_temporary(error: &(dyn std::error::Error + 'static)) -> bool {
     let text = error.to_string();
     let is_unsure = text.starts_with("UNKNOWN") || driftless::answer::is_for_now(&text);
     is_unsure || kind.is_some_and(|kind| kind != std::io::ErrorKind::Other)
-}
-
-/// Whether an error says that the node or its cluster lacks a command of this release.
-fn is_before_ring_upgrade(error: &str) -> bool {
-    error.contains("unknown subcommand") || error.contains("ring upgrade")
 }

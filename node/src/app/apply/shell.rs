@@ -4,26 +4,24 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command};
 
+use super::ssh::{Closed, Ssh};
 use crate::app::init::advice::quoted;
 use crate::app::output::without_controls;
 
 const AGENT: &str = include_str!("agent.sh");
 /// Begins each line that is meant for this program, and is not the output of a command.
 const MARK: &str = "@driftless-apply:";
-/// `ssh` takes the first value of an option, so these win over the operator's.
-const SSH_OPTIONS: [&str; 3] =
-    ["ConnectTimeout=15", "ServerAliveInterval=15", "RemoteCommand=none"];
 const PASSWORD_TRIES: usize = 3;
 
 #[derive(Debug)]
 pub(super) struct Shell {
     host: String,
-    ssh: Child,
-    /// Closing it ends the shell.
-    input: Option<ChildStdin>,
+    /// Closing it ends the shell, so it is dropped before `ssh` is waited for.
+    input: ChildStdin,
     output: BufReader<ChildStdout>,
+    ssh: Ssh,
 }
 
 /// What a shell has printed up to a mark.
@@ -37,25 +35,21 @@ struct Reply {
 #[derive(Debug, Default)]
 pub(super) struct SudoPassword(Option<String>);
 
-/// Why a machine has no shell.
-#[derive(Debug)]
-pub(super) enum Closed {
-    /// `ssh` has not reached it.
-    Silent(String),
-    Refused(String),
-}
-
 impl Shell {
-    /// Connects, becomes root, and takes the lock of the machine.
-    pub(super) fn open(host: &str, password: &mut SudoPassword) -> Result<Self, Closed> {
-        let mut ssh = Command::new("ssh");
-        ssh.arg("-T").args(SSH_OPTIONS.iter().flat_map(|it| ["-o", it])).args([host, "sh"]);
-        let ssh = ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut ssh = ssh.map_err(|error| Closed::Refused(format!("cannot run ssh: {error}")))?;
-        let output = BufReader::new(ssh.stdout.take().expect("the output is piped"));
-        let mut shell = Self { host: host.to_owned(), input: ssh.stdin.take(), ssh, output };
-        let user = shell.exchange(&format!("exec 2>&1; echo; echo {MARK}$(id -u)"));
-        let user = user.map_err(|_| Closed::Silent(format!("ssh cannot reach {host}")))?;
+    /// Connects to the machine of a host, which `ssh` knows by `name`. Opens tunnels to the
+    /// `targets`, becomes root, and takes the lock of the machine.
+    pub(super) fn open(
+        (host, name): (&str, &str),
+        targets: &[String],
+        password: &mut SudoPassword,
+    ) -> Result<Self, Closed> {
+        let started = Ssh::start(name, targets);
+        let (ssh, input, output) =
+            started.map_err(|error| Closed::Refused(format!("cannot run ssh: {error}")))?;
+        let mut shell = Self { host: host.to_owned(), input, output: BufReader::new(output), ssh };
+        shell.write(format!("exec 2>&1; echo; echo {MARK}$(id -u)\n").as_bytes());
+        let user = shell.read_or_last_words();
+        let user = user.map_err(|printed| shell.ssh.failure(host, &printed))?;
         if user.word != "0" {
             shell.become_root(password).map_err(Closed::Refused)?;
         }
@@ -94,6 +88,11 @@ impl Shell {
         &self.host
     }
 
+    /// The ports of this machine that lead to the targets.
+    pub(super) fn tunnels(&self) -> &[u16] {
+        self.ssh.tunnels()
+    }
+
     /// Calls a function of the agent, and returns what it has printed.
     pub(super) fn call(&mut self, words: &[&str]) -> Result<String, String> {
         let reply = self.exchange(&line_of(words))?;
@@ -124,17 +123,20 @@ impl Shell {
 
     /// If the connection has ended, the next read says so, with the last words of the machine.
     fn write(&mut self, bytes: &[u8]) {
-        if let Some(input) = &mut self.input {
-            let _ = input.write_all(bytes);
-        }
+        let _ = self.input.write_all(bytes);
     }
 
     fn read(&mut self) -> Result<Reply, String> {
+        let reply = self.read_or_last_words();
+        reply.map_err(|printed| self.problem(&format!("{printed}\nthe connection has ended")))
+    }
+
+    fn read_or_last_words(&mut self) -> Result<Reply, String> {
         let mut printed = String::new();
         loop {
             let mut line = Vec::new();
             if !matches!(self.output.read_until(b'\n', &mut line), Ok(1..)) {
-                return Err(self.problem(&format!("{printed}\nthe connection has ended")));
+                return Err(printed);
             }
             let line = String::from_utf8_lossy(&line);
             // Some versions of sudo put words of their own before the prompt.
@@ -150,14 +152,6 @@ impl Shell {
         let lines = printed.lines().map(|it| it.trim().trim_start_matches("driftless: "));
         let lines: Vec<_> = lines.filter(|it| !it.is_empty()).map(without_controls).collect();
         format!("{}: {}", self.host, lines.join("; "))
-    }
-}
-
-impl Drop for Shell {
-    /// Waits until the machine has cleaned up and released its lock.
-    fn drop(&mut self) {
-        self.input = None;
-        let _ = self.ssh.wait();
     }
 }
 

@@ -5,11 +5,12 @@ use std::path::Path;
 
 use driftless_core::ring::Level;
 
+use super::decide::Decision;
 use super::facts::Facts;
 use super::step::{Step, Tuning};
 use crate::app::Failure;
 use crate::app::init::folder::{Access, Change, Folder};
-use crate::app::init::plan;
+use crate::app::init::plan::{self, Plan};
 use crate::app::output::without_controls;
 
 pub(super) fn remarks(remarks: &[String]) {
@@ -18,9 +19,9 @@ pub(super) fn remarks(remarks: &[String]) {
     }
 }
 
-pub(super) fn steps(steps: &[Step], folder: &Folder) -> Result<(), Failure> {
+pub(super) fn plan(decision: &Decision, folder: &Folder) -> Result<(), Failure> {
     say!("The plan:");
-    for (at, step) in steps.iter().enumerate() {
+    for (at, step) in decision.steps.iter().enumerate() {
         say!("{:>4}. {step}", at + 1);
         let details = match step {
             Step::WriteFolder => folder_changes(folder)?,
@@ -36,15 +37,45 @@ pub(super) fn steps(steps: &[Step], folder: &Folder) -> Result<(), Failure> {
             say!("        {}", without_controls(&line));
         }
     }
+    for cost in &decision.costs {
+        say!("Cost: {} (--allow {}).", without_controls(&cost.what), cost.harm);
+    }
+    waits(decision);
     Ok(())
 }
 
-pub(super) fn unfinished_upgrade(facts: &Facts) {
+pub(super) fn waits(decision: &Decision) {
+    for wait in &decision.waits {
+        say!("Left for later: {}.", without_controls(wait));
+    }
+}
+
+/// The last words of a run. It fails if anything is left for a later one.
+pub(super) fn end(
+    verdict: &str,
+    file: &Path,
+    (plan, facts): (&Plan, &Facts),
+    decision: &Decision,
+) -> Result<(), Failure> {
+    if let Some(first) = decision.waits.first() {
+        return Err(format!(
+            "all that is safe is done, but {first}. Mend that, and run this again"
+        )
+        .into());
+    }
+    let resting = plan.nodes().iter().filter(|it| it.maintenance).map(|it| it.host.name());
+    let resting = resting.collect::<Vec<_>>().join(",");
+    if resting.is_empty() {
+        say!("{verdict}: the machines match {}.", file.display());
+    } else {
+        say!("{verdict}, apart from {resting}. End the maintenance with --take-in {resting}.");
+    }
     if facts.cluster.as_ref().is_ok_and(|it| it.level < u64::from(Level::SPOKEN.0)) {
         say!(
             "Once you no longer want to go back to an older version, run `driftless ring upgrade`."
         );
     }
+    Ok(())
 }
 
 /// Describes what the next commit does, with each line that an edited file would lose.

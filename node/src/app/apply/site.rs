@@ -5,17 +5,21 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::decide::Wanted;
-use super::facts::{Build, Data, Facts, Health, INSTALLED, Machine, Process, USUAL_DATA};
-use super::program::{Program, version_in};
-use super::shell::{Closed, Shell, SudoPassword};
+use super::decide::{Adoption, Decision, Request, Wanted};
+use super::dialer::Dialer;
+use super::facts::{
+    Build, Data, Facts, Health, INSTALLED, Machine, Obstacle, Process, Record, USUAL_DATA,
+};
+use super::program::version_in;
+use super::shell::{Shell, SudoPassword};
+use super::ssh::Closed;
 use super::step::Step;
-use super::{cluster, ports};
+use super::{cluster, ports, recover};
 use crate::app::Failure;
 use crate::app::init::choices::{Variables, setting_in};
 use crate::app::init::folder::Folder;
 use crate::app::init::machine::SETTINGS;
-use crate::app::init::plan::Plan;
+use crate::app::init::plan::{Node, Plan};
 use crate::app::own_node::parse_variables;
 
 /// The file of the record on a machine.
@@ -23,73 +27,116 @@ pub(super) const RECORD: &str = "applied.toml";
 
 #[derive(Debug)]
 pub(super) struct Site {
-    /// In the order of the plan.
-    pub(super) shells: Vec<Shell>,
-    /// Those of the machines to retire.
-    pub(super) leaving: Vec<Shell>,
-    /// The machines to retire that do not answer.
-    silent: Vec<String>,
+    /// In the order of the plan. A machine that does not answer has the words of `ssh` instead.
+    shells: Vec<Result<Shell, String>>,
+    /// The machines to retire, unless they do not answer.
+    leaving: BTreeMap<String, Option<Shell>>,
+    password: SudoPassword,
 }
 
 impl Site {
-    pub(super) fn connect(plan: &Plan, leaving: &[String]) -> Result<Self, String> {
-        let mut site = Self { shells: Vec::new(), leaving: Vec::new(), silent: Vec::new() };
-        let password = &mut SudoPassword::default();
-        let hosts: Vec<_> = plan.nodes().iter().map(|node| node.host.name()).collect();
-        let mut missing = Vec::new();
-        for host in &hosts {
-            match Shell::open(host, password) {
-                Ok(shell) => site.shells.push(shell),
-                Err(Closed::Silent(_)) => missing.push(*host),
-                Err(Closed::Refused(problem)) => return Err(problem),
-            }
-        }
-        if !missing.is_empty() {
-            return Err(about_missing(&missing, hosts.len()));
-        }
-        for host in leaving.iter().filter(|it| !hosts.contains(&it.as_str())) {
-            match Shell::open(host, password) {
-                Ok(shell) => site.leaving.push(shell),
-                Err(Closed::Silent(_)) => site.silent.push(host.clone()),
-                Err(Closed::Refused(problem)) => return Err(problem),
-            }
+    pub(super) fn connect(plan: &Plan) -> Result<Self, String> {
+        let password = SudoPassword::default();
+        let mut site = Self { shells: Vec::new(), leaving: BTreeMap::new(), password };
+        for node in plan.nodes() {
+            let shell = site.open(plan, node)?;
+            site.shells.push(shell);
         }
         Ok(site)
     }
 
-    pub(super) fn survey(&mut self, folder: &Folder, plan: &Plan) -> Result<Facts, Failure> {
+    /// The inner error is that of a machine that does not answer.
+    fn open(&mut self, plan: &Plan, node: &Node) -> Result<Result<Shell, String>, String> {
+        let port = plan.ports().redis;
+        // A node listens on one of these, whatever its `bind` was or becomes.
+        let targets = [format!("127.0.0.1:{port}"), node.host.for_nodes(port)];
+        match Shell::open((node.host.name(), node.ssh_name()), &targets, &mut self.password) {
+            Ok(shell) => Ok(Ok(shell)),
+            Err(Closed::Silent(words)) => Ok(Err(words)),
+            Err(Closed::Refused(problem)) => Err(problem),
+        }
+    }
+
+    /// The shell of a node's machine.
+    pub(super) fn shell(&mut self, at: usize) -> &mut Shell {
+        self.shells[at].as_mut().expect("no step is for a machine that does not answer")
+    }
+
+    pub(super) fn leaving(&mut self, host: &str) -> Option<&mut Shell> {
+        self.leaving.get_mut(host)?.as_mut()
+    }
+
+    pub(super) fn dialer(&self, folder: &Folder, plan: &Plan) -> Result<Dialer, Failure> {
+        Dialer::new(
+            folder,
+            plan,
+            self.shells.iter().flatten().chain(self.leaving.values().flatten()),
+        )
+    }
+
+    /// It also completes the plan and the folder with what only the machines keep.
+    pub(super) fn survey(
+        &mut self,
+        folder: &mut Folder,
+        plan: &mut Plan,
+        request: &Request,
+    ) -> Result<Facts, Failure> {
+        let machines = self.survey_machines(plan, request.adoption.as_ref())?;
+        recover::complete(folder, plan, &machines)?;
         let mut facts = Facts::of_folder(folder)?;
-        facts.silent.clone_from(&self.silent);
-        for (node, shell) in plan.nodes().iter().zip(&mut self.shells) {
-            facts.machines.push(survey(shell, &plan.chosen(node))?);
+        facts.learn(machines);
+        if let Some(applied) = facts.record().and_then(Record::secrets) {
+            plan.recall(&applied)?;
         }
-        for shell in &mut self.leaving {
-            if shell.call(&["is_enabled", &plan.id]).is_ok() {
-                facts.enabled.push(shell.host().to_owned());
-            }
-        }
-        cluster::survey(folder, plan, &mut facts)?;
+        self.survey_leaving(plan, &request.remove, &mut facts)?;
+        cluster::survey(&self.dialer(folder, plan)?, plan, &mut facts);
         Ok(facts)
     }
 
-    /// Sends each machine the program. Returns the build that each should run.
-    pub(super) fn offer(
+    fn survey_machines(
         &mut self,
-        program: &Program,
-        facts: &Facts,
-        remarks: &mut Vec<String>,
-    ) -> Result<Vec<Build>, String> {
-        let mut builds = Vec::new();
-        for (shell, machine) in self.shells.iter_mut().zip(&facts.machines) {
-            let build = program.offer(shell, machine.program.as_ref())?;
-            if !program.is(&build) {
-                let host = shell.host();
-                remarks
-                    .push(format!("{host} keeps its program, since this one does not run there"));
+        plan: &Plan,
+        adoption: Option<&Adoption>,
+    ) -> Result<Vec<Machine>, String> {
+        let mut machines = Vec::new();
+        for (node, shell) in plan.nodes().iter().zip(&mut self.shells) {
+            let shell = match shell {
+                Ok(shell) => shell,
+                Err(words) => {
+                    let obstacle = Some(Obstacle::Silent(words.clone()));
+                    machines.push(Machine { obstacle, ..Machine::default() });
+                    continue;
+                }
+            };
+            let mut machine = survey(shell, &plan.chosen(node))?;
+            if let Some(Adoption { folder, .. }) = adoption.filter(|it| it.host == shell.host()) {
+                machine.adoptee = data_in(&mut Reports::of(shell, &["survey_data", folder])?);
             }
-            builds.push(build);
+            machines.push(machine);
         }
-        Ok(builds)
+        Ok(machines)
+    }
+
+    fn survey_leaving(
+        &mut self,
+        plan: &Plan,
+        hosts: &[String],
+        facts: &mut Facts,
+    ) -> Result<(), String> {
+        for host in hosts.iter().filter(|it| plan.position_of(it).is_none()) {
+            let mut former = plan.removed().iter().chain(&facts.folders);
+            let Some(node) = former.find(|it| it.host.name() == host) else { continue };
+            if !self.leaving.contains_key(host) {
+                let shell = self.open(plan, node)?.ok();
+                self.leaving.insert(host.clone(), shell);
+            }
+            match self.leaving(host).map(|it| it.call(&["has_secrets", &plan.id]).is_ok()) {
+                None => facts.silent.push(host.clone()),
+                Some(true) => facts.unretired.push(host.clone()),
+                Some(false) => (),
+            }
+        }
+        Ok(())
     }
 
     /// Sends each machine its files, and fails if they or the ports would keep a node from working.
@@ -98,34 +145,39 @@ impl Site {
         plan: &Plan,
         facts: &Facts,
         wanted: &Wanted,
-        steps: &[Step],
+        decision: &Decision,
     ) -> Result<(), String> {
-        for (shell, machine) in self.shells.iter_mut().zip(&wanted.machines) {
-            for (name, text) in &machine.files {
+        let present =
+            self.shells.iter_mut().enumerate().filter(|it| !decision.away.contains(&it.0));
+        let mut present: Vec<_> =
+            present.filter_map(|(at, it)| Some((at, it.as_mut().ok()?))).collect();
+        for (at, shell) in &mut present {
+            let files = &wanted.machines[*at].files;
+            for (name, text) in files {
                 shell.send(&["receive_file", name], text.as_bytes())?;
             }
-            let variables = parse_variables(&machine.files[SETTINGS]);
-            shell.call(&["check_settings", data_directory(&variables)])?;
+            let adopted = decision.steps.iter().find_map(|step| match step {
+                Step::Adopt { target, folder } if target.at == *at => Some(folder.as_str()),
+                _ => None,
+            });
+            let variables = parse_variables(&files[SETTINGS]);
+            shell.call(&["check_settings", adopted.unwrap_or(data_directory(&variables))])?;
         }
-        for step in steps {
+        for step in &decision.steps {
             if let Step::Load { backup } = step
                 && !backup.starts_with("s3://")
             {
                 std::fs::metadata(backup).map_err(|error| format!("{backup}: {error}"))?;
             }
         }
-        ports::check(plan, facts, wanted, &mut self.shells)
+        // A closed port is no reason to put off a revocation.
+        let starts =
+            |it: &Step| matches!(it, Step::Start(_) | Step::Restart(_) | Step::AcceptLoss(_));
+        if decision.steps.iter().any(starts) {
+            ports::check(plan, facts, wanted, &mut present)?;
+        }
+        Ok(())
     }
-}
-
-fn about_missing(missing: &[&str], hosts: usize) -> String {
-    let names = missing.join(",");
-    let advice = if 2 * missing.len() < hosts {
-        format!("If that is for good, delete the entry of each, and give --remove {names}")
-    } else {
-        "No majority is left. Bring them back, or see Disaster recovery in the manual".to_owned()
-    };
-    format!("ssh cannot reach {names}. {advice}")
 }
 
 /// Asks one machine. `chosen` tells where its data would be if it has no settings yet.
@@ -145,8 +197,9 @@ pub(super) fn survey(shell: &mut Shell, chosen: &Variables) -> Result<Machine, S
     let variables = if installed.is_empty() { chosen } else { &installed };
     let mut volume = Reports::of(shell, &["survey_data", data_directory(variables)])?;
     machine.data = data_in(&mut volume);
-    let problem = volume.take("volume").map(|it| it.trim().to_owned());
-    machine.volume_problem = problem.filter(|it| !it.is_empty());
+    let problems = [volume.take("volume"), said.take("room")].into_iter().flatten();
+    let problem = problems.map(|it| it.trim().to_owned()).find(|it| !it.is_empty());
+    machine.obstacle = problem.map(|it| Obstacle::Volume(format!("{}: {it}", shell.host())));
     let has_past = machine.data.as_ref().is_some_and(|it| it.has_past);
     machine.process = said.take("variables").map(|variables| {
         let pairs = variables.split('\0').filter_map(|pair| pair.split_once('='));
@@ -166,7 +219,7 @@ pub(super) fn survey(shell: &mut Shell, chosen: &Variables) -> Result<Machine, S
     Ok(machine)
 }
 
-fn data_directory(variables: &Variables) -> &str {
+pub(super) fn data_directory(variables: &Variables) -> &str {
     setting_in(variables, "data-dir").filter(|it| !it.is_empty()).unwrap_or(USUAL_DATA)
 }
 

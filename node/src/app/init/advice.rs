@@ -21,7 +21,7 @@ pub(super) fn after_creation(root: &Path, plan: &Plan) {
     say!("Keep this folder safe: it has all secrets, and later steps need it.");
     note_weaknesses(plan);
     say!("\nOpen port {} (TCP and UDP) between the machines.", ports.gossip);
-    say!("Open ports {} and {} (TCP) to them, to clients and to you.", ports.redis, ports.http);
+    say!("Open ports {} and {} (TCP) to them and to clients.", ports.redis, ports.http);
     say!("\nThen install the nodes, and begin the cluster:\n  {}", command("apply", root));
 }
 

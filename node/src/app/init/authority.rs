@@ -1,6 +1,5 @@
 //! The certificate authority of a cluster, and the certificates of its nodes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
@@ -10,11 +9,8 @@ use rcgen::{
     KeyUsagePurpose,
 };
 use ring::digest::{SHA256, digest};
-use rustls::RootCertStore;
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier as _;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::folder::{Access, Folder};
 use super::machine::file_of;
@@ -26,11 +22,11 @@ pub(crate) const TRUSTED: &str = "ca.pem";
 const KEY: &str = "ca.key";
 pub(crate) const NODE_CERTIFICATE: &str = "node.pem";
 pub(crate) const NODE_KEY: &str = "node.key";
+/// The certificate of all clients, and its key.
+pub(crate) const CLIENT: &str = "client.pem";
 /// The lifetime of an authority.
 pub(crate) const DAYS: u32 = 3_650;
-const DAY: Duration = Duration::from_hours(24);
-/// `apply` renews a certificate that ends this soon, or within a third of its lifetime.
-const RENEW_WITHIN: Duration = Duration::from_hours(30 * 24);
+pub(super) const DAY: Duration = Duration::from_hours(24);
 /// Names of a node for its own machine, and for a load balancer on the machine of a client.
 const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 const REMEDY: &str = "restore it, or run `driftless apply --new-authority`";
@@ -78,6 +74,10 @@ impl Authority {
         node: &Node,
         days: u32,
     ) -> Result<(), Failure> {
+        if plan.tls.certificates.is_some() {
+            let advice = "put new ones there, and run `driftless apply`";
+            return Err(format!("the certificates come from the folder in [tls]: {advice}").into());
+        }
         let key = key_of(folder, node)?;
         let mut names = node.host.names();
         for name in plan.proxies().iter().map(String::as_str).chain(LOCAL_NAMES) {
@@ -86,15 +86,25 @@ impl Authority {
             }
         }
         let mut params = params(&format!("Driftless node {}", node.number), names, days)?;
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        let certificate = self.sign(params, &key)?;
+        introduce(folder, node)?;
+        folder.put(&file_of(node, NODE_CERTIFICATE), certificate, Access::Anybody)
+    }
+
+    pub(crate) fn certify_clients(&self, folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
+        let key = KeyPair::generate()?;
+        let params = params("Driftless client", Vec::new(), plan.certificate_days())?;
+        folder.put(CLIENT, self.sign(params, &key)? + &key.serialize_pem(), Access::Owner)
+    }
+
+    fn sign(&self, mut params: CertificateParams, key: &KeyPair) -> Result<String, Failure> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Nodes are clients of each other.
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        introduce(folder, node)?;
-        folder.put(&file_of(node, NODE_CERTIFICATE), certificate, Access::Anybody)
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
+        Ok(params.signed_by(key, &self.issuer)?.pem())
     }
 }
 
@@ -108,32 +118,12 @@ pub(crate) fn introduce(folder: &mut Folder, node: &Node) -> Result<(), Failure>
     folder.put(&file_of(node, TRUSTED), trusted(folder)?, Access::Anybody)
 }
 
-/// Whether a node has a trusted certificate for its key and its names, which does not end soon.
-pub(crate) fn is_certified(folder: &Folder, plan: &Plan, node: &Node) -> Result<bool, Failure> {
-    let text = folder.read(&file_of(node, NODE_CERTIFICATE))?.unwrap_or_default();
-    let key = folder.read(&file_of(node, NODE_KEY))?.and_then(|it| KeyPair::from_pem(&it).ok());
-    let chain: Vec<_> = certificates(&text).collect();
-    let (Some(key), Some((own, others))) = (key, chain.split_first()) else { return Ok(false) };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(&trusted(folder)?));
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
-    let verifier = verifier.map_err(|_| format!("{TRUSTED} is damaged: copy it from any node"))?;
-    let margin = RENEW_WITHIN.min(DAY * plan.certificate_days() / 3);
-    let then = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall().0) + margin);
-    let fits = |name: &String| {
-        let name = ServerName::try_from(name.as_str());
-        name.is_ok_and(|it| verifier.verify_server_cert(own, others, &it, &[], then).is_ok())
-    };
-    Ok(has_key(own, &key) && node.host.names().iter().chain(plan.proxies()).all(fits))
-}
-
 /// Whether two files of authorities have one in common.
 pub(crate) fn overlap(one: &str, other: &str) -> bool {
     certificates(one).any(|it| certificates(other).any(|theirs| theirs == it))
 }
 
-fn certificates(text: &str) -> impl Iterator<Item = CertificateDer<'static>> {
+pub(super) fn certificates(text: &str) -> impl Iterator<Item = CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(text.as_bytes()).flatten()
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless::settings::{Flags, ROWS, Row, nearest};
+use driftless::settings::{Flags, ROWS, Row, find, nearest};
 use driftless_core::ring::Setting;
 use serde::Deserialize;
 use toml::Value;
@@ -42,6 +42,10 @@ const DERIVED: [&str; 23] = [
 /// The settings of the ring whose values only a cluster can check.
 const OTHER_RING_SETTINGS: [&str; 4] =
     ["atomic-multi-key", "colocate", "third-replica", "virtual-nodes"];
+
+/// A smaller value of these settings lacks its unit.
+const SIZES: [&str; 4] = ["max-disk", "max-result-bytes", "maxmemory", "maxmemory-clients"];
+const LEAST_SIZE: u64 = 1_000_000;
 
 /// A table, with each value as a flag would give it.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -119,6 +123,22 @@ impl TryFrom<toml::Table> for Choices {
         }
         Ok(Self(choices))
     }
+}
+
+/// Refuses choices that a node would obey, and that no operator means.
+pub(super) fn check_meaning(chosen: &Variables) -> Result<(), String> {
+    for name in SIZES {
+        let value = setting_in(chosen, name).unwrap_or_default();
+        let bytes = find(name).plain(value).ok().and_then(|it| it.parse().ok());
+        if let Some(bytes @ 1..LEAST_SIZE) = bytes {
+            return Err(format!("{name} is only {bytes} bytes: give it a unit, as in \"4gb\""));
+        }
+    }
+    if chosen.contains_key("DRIFTLESS_ACCEPT_LOSS") {
+        let advice = "use `driftless apply --accept-loss`, which holds for one start";
+        return Err(format!("DRIFTLESS_ACCEPT_LOSS would accept each later loss too: {advice}"));
+    }
+    Ok(())
 }
 
 pub(crate) fn is_derived(row: &Row) -> bool {

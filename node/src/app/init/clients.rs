@@ -6,12 +6,14 @@ use std::net::IpAddr;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
-use super::authority::TRUSTED;
+use super::authority::{CLIENT, TRUSTED};
 use super::folder::{Access, Folder};
-use super::founding::APPLICATION_USER;
 use super::host::bracketed;
 use super::plan::{Node, Plan};
+use super::secrets::Kind;
+use super::users::APPLICATION_USER;
 use crate::app::Failure;
+use crate::app::own_node::parse_variables;
 
 pub(crate) const CONNECTION: &str = "connection.toml";
 const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
@@ -25,21 +27,34 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 /// Writes the files that have changed.
 pub(crate) fn write(folder: &mut Folder, plan: &Plan) -> Result<(), Failure> {
     let trusted = folder.read(TRUSTED)?.ok_or_else(|| format!("the folder lacks {TRUSTED}"))?;
-    folder.put(CONNECTION, connection(plan, trusted.clone()), Access::Owner)?;
-    folder.put("application.env", application(plan, &trusted), Access::Owner)?;
-    folder.put("haproxy.cfg", haproxy(plan), Access::Anybody)?;
-    folder.put("prometheus.yaml", prometheus(plan), Access::Owner)?;
+    let identity = folder.read(CLIENT)?;
+    let has_identity = identity.is_some();
+    folder.put(CONNECTION, connection(plan, trusted.clone(), identity), Access::Owner)?;
+    for user in plan.application_users() {
+        let name = variables_of(user);
+        let earlier = folder.read_stored(&name)?.unwrap_or_default();
+        folder.put(&name, application(plan, user, &trusted, &earlier), Access::Owner)?;
+    }
+    folder.put("haproxy.cfg", haproxy(plan, has_identity), Access::Anybody)?;
+    folder.put("prometheus.yaml", prometheus(plan, has_identity), Access::Owner)?;
     if folder.is_applied() || !folder.has("alerts.yaml") {
         folder.put("alerts.yaml", ALERTS.to_owned(), Access::Anybody)?;
     }
     Ok(())
 }
 
-/// It holds the authorities itself, so it works wherever it is copied.
-fn connection(plan: &Plan, trusted: String) -> String {
+/// The name of the file with the URLs of a user.
+pub(crate) fn variables_of(user: &str) -> String {
+    format!("{}.env", if user == APPLICATION_USER { "application" } else { user })
+}
+
+/// It holds the certificates itself, so it works wherever it is copied.
+fn connection(plan: &Plan, trusted: String, identity: Option<String>) -> String {
     let addresses = toml::Value::from(addresses(plan, plan.ports().redis));
-    let password = toml::Value::from(plan.secrets.password.as_str());
+    let password = toml::Value::from(plan.secrets.current(Kind::Password));
     let trusted = toml::Value::from(trusted);
+    let identity = identity.map(toml::Value::from).map(|it| format!("cert = {it}\nkey = {it}\n"));
+    let identity = identity.unwrap_or_default();
     format!(
         r#"# For operators, with all rights. Give its path as --url, or in DRIFTLESS_URL.
 addresses = {addresses}
@@ -47,38 +62,46 @@ user = "default"
 password = {password}
 tls = true
 cacert = {trusted}
-"#
+{identity}"#
     )
 }
 
-/// A shell, systemd and Docker Compose all take text in single quotes as it is.
-fn application(plan: &Plan, trusted: &str) -> String {
-    let password = utf8_percent_encode(&plan.secrets.application_password, NON_ALPHANUMERIC);
+/// No value has quotes, because `docker run --env-file` would keep them. Variables that override
+/// an application's own are only for a folder whose `earlier` file has them.
+fn application(plan: &Plan, user: &str, trusted: &str, earlier: &str) -> String {
+    let password = utf8_percent_encode(plan.secrets.current(Kind::User(user)), NON_ALPHANUMERIC);
     let host = bracketed(plan.proxies().first().map_or("127.0.0.1", String::as_str));
     let port = plan.proxy_port();
-    let url = format!("rediss://{APPLICATION_USER}:{password}@{host}:{port}");
+    let url = format!("rediss://{user}:{password}@{host}:{port}");
     let trusted = utf8_percent_encode(trusted, ESCAPED);
-    // Celery demands the first option. Without the second, redis-py 5 checks no name.
+    // Without the first option, redis-py 5 checks no name. Celery demands the last one. A shell
+    // needs the backslashes, and where they stay, the first two options take them for padding.
     let checked =
-        format!("{url}?ssl_cert_reqs=required&ssl_check_hostname=true&ssl_ca_data={trusted}");
-    format!(
-        "# For applications, through HAProxy. This user can neither flush nor configure.
+        format!(r"{url}?ssl_check_hostname=true\&ssl_ca_data={trusted}\&ssl_cert_reqs=required");
+    let mut text = format!(
+        "# For applications, through HAProxy. It has the password of the user {user}.
 
-# For Redis.from_url of redis-py, and for `driftless -u`. It contains {TRUSTED}.
-REDIS_PY_URL='{checked}'
+# For redis-py, Celery and `driftless -u`. It contains {TRUSTED}.
+REDIS_PY_URL={checked}
 
-# Celery reads these by itself, and prefers them to the settings in its code.
-CELERY_BROKER_URL='{checked}'
-CELERY_RESULT_BACKEND='{checked}'
-
-# For ioredis and other clients, which must trust {TRUSTED}. For Node.js, copy it to this path.
-NODE_EXTRA_CA_CERTS={INSTALLED_AUTHORITIES}
+# For ioredis and other clients, which must trust {TRUSTED}.
 REDIS_URL={url}
 "
-    )
+    );
+    let earlier = parse_variables(earlier);
+    for (name, value) in [
+        ("CELERY_BROKER_URL", checked.as_str()),
+        ("CELERY_RESULT_BACKEND", &checked),
+        ("NODE_EXTRA_CA_CERTS", INSTALLED_AUTHORITIES),
+    ] {
+        if earlier.contains_key(name) {
+            text.extend(["\n", name, "=", value, "\n"]);
+        }
+    }
+    text
 }
 
-fn haproxy(plan: &Plan) -> String {
+fn haproxy(plan: &Plan, has_identity: bool) -> String {
     let ports = plan.ports();
     let port = plan.proxy_port();
     let mut names = plan.nodes().iter().map(|it| it.host.name());
@@ -93,6 +116,7 @@ fn haproxy(plan: &Plan) -> String {
     };
     let servers = servers(plan);
     let http = ports.http;
+    let identity = if has_identity { format!(" crt {CLIENT}") } else { String::new() };
     format!(
         "# For HAProxy 2.4 or newer, with {TRUSTED} beside this file. TLS passes through to the nodes,
 # so clients must dial localhost, or a name from the list `proxies` of init.toml.
@@ -117,7 +141,7 @@ listen driftless
     # A node is down after three failed checks, which take longer than an election.
     option httpchk GET /health/ready
     timeout check 2s
-    default-server check port {http} check-ssl verify required ca-file {TRUSTED}
+    default-server check port {http} check-ssl verify required ca-file {TRUSTED}{identity}
     default-server inter 1s fastinter 500ms downinter 500ms fall 3 rise 2
     # The clients of a dead machine would otherwise wait for their own timeouts.
     default-server on-marked-down shutdown-sessions
@@ -152,8 +176,10 @@ fn servers(plan: &Plan) -> String {
 }
 
 /// JSON values are YAML too.
-fn prometheus(plan: &Plan) -> String {
-    let token = json!(plan.secrets.metrics_token);
+fn prometheus(plan: &Plan, has_identity: bool) -> String {
+    let token = json!(plan.secrets.current(Kind::MetricsToken));
+    let identity = format!("\n      cert_file: {CLIENT}\n      key_file: {CLIENT}");
+    let identity = if has_identity { identity.as_str() } else { "" };
     let targets = json!(addresses(plan, plan.ports().http));
     format!(
         "# A job for Prometheus, with {TRUSTED} and alerts.yaml beside this file.
@@ -161,7 +187,7 @@ scrape_configs:
   - job_name: driftless
     scheme: https
     tls_config:
-      ca_file: {TRUSTED}
+      ca_file: {TRUSTED}{identity}
     authorization:
       credentials: {token}
     static_configs:

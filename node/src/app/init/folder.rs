@@ -1,9 +1,10 @@
-//! The folder of a cluster. No version of a file in it is ever lost.
+//! The folder of a cluster. No version of a file in it is lost, apart from revoked secrets.
 //!
 //! Earlier versions move to the archive. Releases before 0.8.0 have written `haproxy.2.cfg` beside
 //! `haproxy.cfg` instead, so a folder that is opened notes which of those versions count.
 
 mod disk;
+mod redaction;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 use self::disk::{Archive, about, create_directory, write_whole};
+pub(crate) use self::redaction::names_a_secret;
 use self::versions::{Numbered, numbered_files};
 use super::plan;
 use crate::app::Failure;
@@ -189,9 +191,16 @@ impl Folder {
         Ok(())
     }
 
-    /// Moves the folder of a machine to the archive, with the next commit.
+    /// Moves a file or the folder of a machine to the archive, with the next commit.
     pub(crate) fn retire(&mut self, name: &str) {
-        self.retired.push(name.to_owned());
+        if self.is_stored(name) && !self.retired.iter().any(|it| it == name) {
+            self.retired.push(name.to_owned());
+        }
+    }
+
+    /// Takes all secrets but these out of the archive.
+    pub(crate) fn redact_archive(&self, valid: &[&str]) -> Result<(), String> {
+        Archive::all_in(&self.root).iter().try_for_each(|it| redaction::redact(it, valid))
     }
 
     pub(crate) fn changes(&self) -> Result<Vec<Change<'_>>, Failure> {

@@ -8,24 +8,17 @@ use driftless::link;
 use driftless::settings::Flags;
 use driftless::tls::Pem;
 
-use super::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
-use super::choices::setting_in;
+use super::authority::{CLIENT, NODE_CERTIFICATE, NODE_KEY, TRUSTED};
 use super::folder::{Access, Folder};
 use super::machine::file_of;
 use super::plan::{Node, Plan};
 use super::secrets::Kind;
+use super::users::{APPLICATION_USER, has_application_user, set_up};
 use super::{advice, clients};
 use crate::app::Failure;
-use crate::app::resp::{Answer, Connection};
+use crate::app::resp::Connection;
 use crate::app::secure::Secure;
 
-pub(crate) const APPLICATION_USER: &str = "app";
-/// `-@dangerous` would also take `INFO` and `KEYS`, which job queues need. They find their workers
-/// by `CLIENT LIST`, and clients of Sentinel and Redis Cluster ask for roles and replicas.
-/// Libraries for search look for their modules in `MODULE LIST`.
-const APPLICATION_RULES: &str = "on ~* &* +@all -@admin -flushall -flushdb -swapdb -script|flush \
-    -function|flush -function|restore +client|list +role +cluster|replicas +cluster|slaves \
-    +module|list";
 /// Shows that the cluster exists. A second founding would hide missing volumes behind an empty one.
 pub(crate) const DONE: &str = "founded";
 /// Outlasts that mark. So it tells a folder whose operator begins anew from one that never began.
@@ -92,7 +85,7 @@ fn is_running(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
     let ask = |node: &Node| {
         let port = plan.ports().redis;
         let mut connection = Connection::open_secure(&secure, node.host.name(), port, LOOK)?;
-        connection.ask(&["AUTH", plan.secrets.password.as_str()])?;
+        connection.ask(&["AUTH", plan.secrets.current(Kind::Password)])?;
         connection.ask(&["RING", "NODES"])
     };
     let is_member = |node: &Node| match ask(node) {
@@ -102,31 +95,30 @@ fn is_running(folder: &Folder, plan: &Plan) -> Result<bool, Failure> {
     Ok(plan.nodes().iter().any(is_member))
 }
 
-/// How the operator connects. The certificate of a node serves if clients must show one.
+/// How the operator connects. Without a certificate for clients, it offers that of a node, in case
+/// the nodes ask for one.
 pub(crate) fn secure(folder: &Folder, plan: &Plan) -> Result<Secure, Failure> {
     let pem = |name: &str| -> Result<Option<Pem>, Failure> {
         let path = folder.path(name);
         Ok(folder.read(name)?.map(|text| Pem::within(&path, text)))
     };
-    let mut secure = Secure { tls: true, cacert: pem(TRUSTED)?, ..Secure::default() };
-    if let Some(node) = node_that_demands_certificates(plan) {
-        secure.cert = pem(&file_of(node, NODE_CERTIFICATE))?;
-        secure.key = pem(&file_of(node, NODE_KEY))?;
-    }
-    Ok(secure)
-}
-
-/// A node with `tls-clients = "require"`.
-pub(crate) fn node_that_demands_certificates(plan: &Plan) -> Option<&Node> {
-    plan.nodes().iter().find(|it| setting_in(&plan.chosen(it), "tls-clients") == Some("require"))
+    let secure = Secure { tls: true, cacert: pem(TRUSTED)?, ..Secure::default() };
+    let of_node = |node| [NODE_CERTIFICATE, NODE_KEY].map(|name| file_of(node, name));
+    let mut pairs =
+        [[CLIENT; 2].map(str::to_owned)].into_iter().chain(plan.nodes().iter().map(of_node));
+    let Some([cert, key]) = pairs.find(|pair| pair.iter().all(|it| folder.has(it))) else {
+        return Ok(secure);
+    };
+    let offering = Secure { cert: pem(&cert)?, key: pem(&key)?, ..secure.clone() };
+    Ok(if offering.check("").is_ok() { offering } else { secure })
 }
 
 /// Does what `driftless found` does, with the certificate of a node.
-pub(crate) fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
+fn order(folder: &Folder, plan: &Plan) -> Result<String, Failure> {
     let first = plan.nodes()[0].host.folder();
     let flags = Flags {
         cluster: Some(plan.cluster.clone()),
-        cluster_secret: Some(plan.secrets.cluster_secret.clone()),
+        cluster_secret: Some(plan.secrets.current(Kind::ClusterSecret).to_owned()),
         tls_nodes: Some(true),
         tls_cert: Some(folder.path(&format!("{first}/{NODE_CERTIFICATE}"))),
         tls_key: Some(folder.path(&format!("{first}/{NODE_KEY}"))),
@@ -163,24 +155,6 @@ fn set_up_patiently(folder: &Folder, plan: &Plan) -> Result<(), Failure> {
 }
 
 fn set_up_once(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
-    connection.ask(&["AUTH", plan.secrets.password.as_str()])?;
+    connection.ask(&["AUTH", plan.secrets.current(Kind::Password)])?;
     if has_application_user(connection)? { Ok(()) } else { set_up(connection, plan) }
-}
-
-/// The user comes last, so a cluster that has it needs nothing more. A user from a backup keeps its
-/// rights, and gets only its passwords.
-pub(crate) fn set_up(connection: &mut Connection, plan: &Plan) -> io::Result<()> {
-    let is_new = !has_application_user(connection)?;
-    let passwords = plan.secrets.valid(Kind::ApplicationPassword).map(|it| format!(">{it}"));
-    let passwords: Vec<_> = passwords.collect();
-    let mut command = vec!["ACL", "SETUSER", APPLICATION_USER];
-    command.extend(passwords.iter().map(String::as_str));
-    if is_new {
-        command.extend(APPLICATION_RULES.split(' '));
-    }
-    connection.ask(&command).map(drop)
-}
-
-fn has_application_user(connection: &mut Connection) -> io::Result<bool> {
-    Ok(connection.ask(&["ACL", "GETUSER", APPLICATION_USER])? != Answer::Null)
 }

@@ -103,6 +103,15 @@ pub(crate) fn name(text: &str) -> Result<String, String> {
     Ok(name)
 }
 
+/// Checks a destination of `ssh`, such as an alias or `USER@HOST`.
+pub(crate) fn ssh_name(text: &str) -> Result<String, String> {
+    let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"._-@:[]/+%".contains(&it);
+    if text.is_empty() || text.starts_with('-') || !text.bytes().all(is_plain) {
+        return Err(format!("{text:?} is no name for ssh: put options into ~/.ssh/config"));
+    }
+    Ok(text.to_owned())
+}
+
 /// A host as it stands before a port.
 pub(crate) fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }

@@ -161,7 +161,7 @@ fn bind(plan: &Plan, node: &Node) -> IpAddr {
 
 fn security(file: &mut File, plan: &Plan) {
     file.explain("Only root may read this file.");
-    for kind in Kind::ALL {
+    for kind in Kind::USUAL {
         if let Some(setting) = kind.setting() {
             file.set(setting, &plan.secrets.current(kind));
         }

@@ -1,20 +1,27 @@
 //! `init.toml`: the choices and secrets of a cluster. All other files follow from it.
 
 mod edit;
+mod sources;
+
+use std::collections::BTreeMap;
 
 use driftless::settings::PortLayout;
 use driftless_core::placement::SLOTS;
 use driftless_core::ring::ZONE_BYTES;
 use serde::Deserialize;
 
+use self::sources::{Sources, WrittenSecrets};
 use super::authority;
-use super::choices::{Choices, Variables};
+use super::certificates::Tls;
+use super::choices::{Choices, Variables, check_meaning};
 use super::folder::{Access, Folder};
 use super::host::{self, Host};
-use super::secrets::Secrets;
+use super::secrets::{Kind, Secrets};
+use super::users::{self, APPLICATION_USER};
 use crate::app::Failure;
 
 pub(crate) use edit::{Beginning, Place};
+pub(crate) use sources::Values;
 
 /// It is written last, so a folder without it is incomplete.
 pub(crate) const FILE: &str = "init.toml";
@@ -29,19 +36,35 @@ pub(crate) struct Plan {
     /// The file itself. Changes edit it and read it again, so the operator's comments stay.
     #[serde(skip)]
     text: String,
+    /// The values of the sources that it names.
+    #[serde(skip)]
+    pub(crate) values: Values,
     pub(crate) cluster: String,
     /// Tells this folder from another one with the same name of the cluster.
     pub(crate) id: String,
-    /// Rises with each `apply` that changes anything, so an older copy of the file shows.
+    /// Counts the runs of `apply` that have changed anything.
     #[serde(default)]
     pub(crate) revision: u64,
+    /// The random names of its last runs, from one that the machines have seen.
+    #[serde(default)]
+    pub(crate) ancestry: Vec<String>,
+    /// The only release that `apply` installs.
+    pub(crate) version: Option<String>,
     pub(crate) partitions: u32,
     first_port: u16,
     /// The number of nodes that begin the cluster.
     founders: usize,
     proxies: Vec<String>,
     certificate_days: Option<u32>,
+    #[serde(rename = "secrets")]
+    written_secrets: WrittenSecrets,
+    #[serde(skip)]
     pub(crate) secrets: Secrets,
+    /// The further rules of each user.
+    #[serde(default)]
+    pub(crate) users: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) tls: Tls,
     #[serde(default)]
     settings: Choices,
     #[serde(default)]
@@ -62,6 +85,11 @@ pub(crate) struct Node {
     pub(crate) number: usize,
     pub(crate) host: Host,
     pub(crate) zone: Option<String>,
+    /// The name of its machine for `ssh`, if that is not its host.
+    pub(crate) ssh: Option<String>,
+    /// Whether its node stays stopped.
+    #[serde(default)]
+    pub(crate) maintenance: bool,
     #[serde(default)]
     settings: Choices,
     #[serde(default)]
@@ -70,7 +98,12 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(number: usize, host: Host, zone: Option<String>) -> Self {
-        Self { number, host, zone, settings: Choices::default(), variables: Choices::default() }
+        let [settings, variables] = Default::default();
+        Self { number, host, zone, ssh: None, maintenance: false, settings, variables }
+    }
+
+    pub(crate) fn ssh_name(&self) -> &str {
+        self.ssh.as_deref().unwrap_or(self.host.name())
     }
 }
 
@@ -85,16 +118,28 @@ impl Plan {
     /// Reads a file to which the operator may have added nodes, or from which some were deleted.
     pub(crate) fn read_edited(folder: &Folder) -> Result<Self, Failure> {
         let text = folder.read(FILE)?.unwrap_or_default();
-        let plan = Self::parse(&text).map_err(|problem| wrong(folder, &problem))?;
-        if plan.nodes.is_empty() {
-            return Err(wrong(folder, "it has no [[nodes]]"));
-        }
-        Ok(plan)
+        let sources = Sources { values: Values::new(), folder: Some(folder.root()) };
+        let plan = Self::resolve(&text, sources).and_then(Self::as_edited);
+        plan.map_err(|problem| wrong(folder, &problem))
     }
 
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    /// The further checks of a file that is to be applied. One that was applied needs none.
+    pub(crate) fn as_edited(self) -> Result<Self, String> {
+        if self.nodes.is_empty() {
+            return Err("it has no [[nodes]]".to_owned());
+        }
+        self.nodes.iter().try_for_each(|node| check_meaning(&self.chosen(node)))?;
+        Ok(self)
+    }
+
+    /// Reads a text whose sources have these values.
+    pub(crate) fn parse(text: &str, values: Values) -> Result<Self, String> {
+        Self::resolve(text, Sources { values, folder: None })
+    }
+
+    fn resolve(text: &str, mut sources: Sources<'_>) -> Result<Self, String> {
         // The whole error would quote a line, which may have a secret.
-        let plan: Self = toml::from_str(text).map_err(|error| {
+        let mut plan: Self = toml::from_str(text).map_err(|error| {
             let at = error.span().map_or(0, |span| span.start);
             let line = 1 + text.bytes().take(at).filter(|it| *it == b'\n').count();
             let problem = match error.message() {
@@ -103,8 +148,13 @@ impl Plan {
             };
             format!("line {line}: {problem}")
         })?;
+        plan.secrets = Secrets(sources.resolve(&plan.written_secrets.choices())?.0);
+        plan.variables = sources.resolve(&plan.variables)?;
+        for node in &mut plan.nodes {
+            node.variables = sources.resolve(&node.variables)?;
+        }
         plan.check()?;
-        Ok(Self { text: text.to_owned(), ..plan })
+        Ok(Self { text: text.to_owned(), values: sources.values, ..plan })
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -117,6 +167,23 @@ impl Plan {
 
     pub(crate) fn nodes(&self) -> &[Node] {
         &self.nodes
+    }
+
+    pub(crate) fn position_of(&self, host: &str) -> Option<usize> {
+        self.nodes.iter().position(|node| node.host.name() == host)
+    }
+
+    /// `app`, and the users of `[users]`.
+    pub(crate) fn application_users(&self) -> impl Iterator<Item = &str> {
+        let others = self.users.keys().map(String::as_str).filter(|it| *it != APPLICATION_USER);
+        [APPLICATION_USER].into_iter().chain(others)
+    }
+
+    /// The values of all its secrets and variables.
+    pub(crate) fn secret_values(&self) -> Vec<&str> {
+        let variables = self.nodes.iter().map(|it| &it.variables).chain([&self.variables]);
+        let tables = variables.map(|it| &it.0).chain([&self.secrets.0]);
+        tables.flat_map(BTreeMap::values).map(String::as_str).collect()
     }
 
     pub(crate) fn removed(&self) -> &[Node] {
@@ -204,7 +271,10 @@ impl Plan {
         if !(1..=authority::DAYS).contains(&self.certificate_days()) {
             return Err(format!("certificate-days must be 1 to {}", authority::DAYS));
         }
-        self.secrets.check()?;
+        self.users.iter().try_for_each(|(name, rules)| users::check(name, rules))?;
+        let kinds = Kind::USUAL.into_iter().chain(self.application_users().map(Kind::User));
+        self.secrets.check(&kinds.collect::<Vec<_>>())?;
+        self.all().try_for_each(|node| host::ssh_name(node.ssh_name()).map(drop))?;
         self.settings.check_settings()?;
         self.variables.check_variables()?;
         self.ring.check_ring()?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use driftless::settings::find;
+use driftless::settings::{Row, find};
 
 use super::WantedMachine;
 use crate::app::apply::facts::{INSTALLED, Machine, Process, USUAL_DATA};
@@ -55,6 +55,8 @@ pub(super) struct Needs {
     pub(super) start: bool,
     pub(super) has_backups: bool,
     pub(super) backup: bool,
+    /// Whether its node runs with other settings than it should have.
+    pub(super) has_old_settings: bool,
 }
 
 impl Needs {
@@ -62,6 +64,7 @@ impl Needs {
         target: Target,
         machine: &Machine,
         wanted: &WantedMachine,
+        restarts: bool,
     ) -> Result<Self, String> {
         let variables = parse_variables(&wanted.files[SETTINGS]);
         let installed = machine.variables();
@@ -82,8 +85,11 @@ impl Needs {
             let has_new_file = files.contains(&UNIT) || files.contains(&NODE_KEY);
             let has_new_variable = outdated.iter().any(|it| needs_start(&it));
             let has_new_program = process.program != wanted.program.digest;
-            process.is_outdated || has_new_file || has_new_variable || has_new_program
+            restarts || process.is_outdated || has_new_file || has_new_variable || has_new_program
         });
+        let has_old_settings = files.contains(&UNIT)
+            || running.is_some_and(|it| it.is_outdated)
+            || outdated.iter().any(|it| !row_of_variable(it).is_some_and(is_only_to_start));
         let has_program = machine.program.as_ref() != Some(&wanted.program);
         let installation = (has_program || !files.is_empty()).then(|| Installation {
             target: target.clone(),
@@ -103,6 +109,7 @@ impl Needs {
             start,
             has_backups,
             backup: has_backups && (has_new_place || lacks_backup),
+            has_old_settings,
         })
     }
 }
@@ -127,6 +134,10 @@ fn outdated_variables(process: &Process, installed: &Variables, wanted: &Variabl
     let names: BTreeSet<_> = installed.keys().chain(wanted.keys()).collect();
     let differs = |name: &&String| process.variables.get(*name) != wanted.get(*name);
     names.into_iter().filter(differs).cloned().collect()
+}
+
+fn is_only_to_start(row: &Row) -> bool {
+    ONLY_TO_START.contains(&row.name)
 }
 
 fn is_about_backups(variable: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Which machine is which node: numbers for new entries, and the removal of deleted ones.
 
-use super::{Amended, Request};
+use super::{Adoption, Amended, Request};
 use crate::app::apply::facts::{Facts, Machine, Stage};
 use crate::app::init::authority::{TRUSTED, overlap};
 use crate::app::init::choices::setting_in;
@@ -12,13 +12,37 @@ pub(super) const ALL_AT_ONCE: &str = "none of the machines that would remain has
 const GIVE_UP: &str = "To give that node up, stop it, and move /etc/driftless and the contents of \
                        /var/lib/private/driftless away";
 
-/// Refuses a machine that belongs to another cluster, or whose data may be hidden.
+/// Lets the node of a `redis-server` be the only founder. A repeated run finds it adopted.
+pub(super) fn adopt_server(
+    plan: &mut Plan,
+    facts: &Facts,
+    request: &Request,
+) -> Result<(), String> {
+    let Some(Adoption { host, folder }) = &request.adoption else { return Ok(()) };
+    let at = plan.position_of(host).ok_or_else(|| format!("{FILE} has no host {host}"))?;
+    let data = facts.machines[at].adoptee.as_ref().filter(|it| it.has_past && it.node == Some(1));
+    let Some(cluster) = data.and_then(|it| it.cluster.as_ref()) else {
+        return Err(format!(
+            "{host} has no folder {folder} of `driftless redis-server`. If that server stores \
+             nothing, first run `CONFIG SET appendonly yes` there"
+        ));
+    };
+    if facts.is_marked || facts.machines.iter().any(|it| it.data.is_some()) {
+        let is_adopted = plan.cluster == *cluster && facts.has_past();
+        return is_adopted
+            .then_some(())
+            .ok_or("--adopt needs a new folder and new machines".into());
+    }
+    if plan.is_sharded() {
+        return Err("adopt the server with `partitions = 1`, and raise that afterwards".to_owned());
+    }
+    plan.begin_with(at, cluster)
+}
+
+/// Refuses a machine that belongs to another cluster.
 pub(super) fn check_machines(plan: &Plan, facts: &Facts) -> Result<(), String> {
     for (node, machine) in plan.nodes().iter().zip(&facts.machines) {
         let host = node.host.name();
-        if let Some(problem) = &machine.volume_problem {
-            return Err(format!("{host}: {problem}"));
-        }
         let has_foreign_files = match machine.origin() {
             Some(origin) => origin.id != plan.id,
             None => machine.files.contains_key(SETTINGS),
@@ -92,8 +116,9 @@ fn note_deleted(plan: &mut Plan, facts: &Facts, request: &Request) -> Result<(),
     for (node, machine) in plan.nodes().iter().zip(&facts.machines) {
         let is_other = |it: &&Node| it.number == node.number && it.host.name() != node.host.name();
         let other = facts.folders.iter().find(is_other);
-        if let Some(other) = other.filter(|_| machine.data.is_none() && machine.origin().is_none())
-        {
+        let is_new = machine.data.is_none() && machine.origin().is_none();
+        // After a loss, a new machine takes the number of one that is gone.
+        if let Some(other) = other.filter(|_| is_new && !request.accepts_loss) {
             return Err(format!(
                 "node {} is on {other}, not on {}. To replace that machine, delete the line \
                  `number` of the new one, and give --remove {other}",

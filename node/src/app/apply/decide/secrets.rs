@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::Amended;
-use crate::app::apply::facts::{Cluster, Facts, Record, Revoked, Stage};
+use crate::app::apply::facts::{Cluster, Facts, Machine, Record, Revoked, Stage};
 use crate::app::apply::step::Step;
 use crate::app::init::choices::setting_in;
 use crate::app::init::plan::{FILE, Plan};
@@ -17,7 +17,7 @@ pub(super) fn amend(amended: &mut Amended, facts: &Facts) -> Result<(), String> 
     if !facts.has_past() {
         return Ok(());
     }
-    for kind in Kind::ALL {
+    for kind in amended.plan.secrets.clone().kinds() {
         if let Some(record) = facts.record() {
             check_machines(&amended.plan, facts, record, kind)?;
             keep_previous(amended, facts, record, kind)?;
@@ -30,7 +30,12 @@ pub(super) fn amend(amended: &mut Amended, facts: &Facts) -> Result<(), String> 
 }
 
 /// Refuses a value on a machine that neither the file nor any run has had.
-fn check_machines(plan: &Plan, facts: &Facts, record: &Record, kind: Kind) -> Result<(), String> {
+fn check_machines(
+    plan: &Plan,
+    facts: &Facts,
+    record: &Record,
+    kind: Kind<'_>,
+) -> Result<(), String> {
     let Some(setting) = kind.setting() else { return Ok(()) };
     for (node, machine) in plan.nodes().iter().zip(&facts.machines) {
         let variables = machine.variables();
@@ -44,7 +49,7 @@ fn check_machines(plan: &Plan, facts: &Facts, record: &Record, kind: Kind) -> Re
     Ok(())
 }
 
-fn changed_on(host: &str, kind: Kind) -> String {
+fn changed_on(host: &str, kind: Kind<'_>) -> String {
     format!(
         "{host} has a {key} that {FILE} does not know. If it is right, put it into {FILE} as {key}, \
          or as {} to change it. If not, delete its line in /etc/driftless/driftless.env there",
@@ -58,11 +63,11 @@ fn keep_previous(
     amended: &mut Amended,
     facts: &Facts,
     record: &Record,
-    kind: Kind,
+    kind: Kind<'_>,
 ) -> Result<(), String> {
     let before = record.secrets().expect("the record was checked");
     let old = before.current(kind);
-    if amended.plan.secrets.has(kind, old) {
+    if old.is_empty() || amended.plan.secrets.has(kind, old) {
         return Ok(());
     }
     // While the cluster is down, nobody can tell. Its next look must then find the old value.
@@ -70,7 +75,7 @@ fn keep_previous(
     if still_works { note_previous(amended, kind, old) } else { Ok(()) }
 }
 
-fn note_previous(amended: &mut Amended, kind: Kind, value: &str) -> Result<(), String> {
+fn note_previous(amended: &mut Amended, kind: Kind<'_>, value: &str) -> Result<(), String> {
     let Amended { plan, remarks, .. } = amended;
     let key = kind.previous_key();
     if plan.secrets.previous(kind).is_some() {
@@ -81,11 +86,11 @@ fn note_previous(amended: &mut Amended, kind: Kind, value: &str) -> Result<(), S
         ));
     }
     remarks.push(format!("the old {} works until you delete {key} from {FILE}", kind.key()));
-    plan.set_secret(&key, value)
+    plan.set_previous(kind, value)
 }
 
 /// Without a record, only the first files of the folder tell an old value from one changed by hand.
-fn take_over(amended: &mut Amended, facts: &Facts, kind: Kind) -> Result<(), String> {
+fn take_over(amended: &mut Amended, facts: &Facts, kind: Kind<'_>) -> Result<(), String> {
     let Some(setting) = kind.setting() else { return Ok(()) };
     let secrets = amended.plan.secrets.clone();
     let mut others = Vec::new();
@@ -107,21 +112,27 @@ fn take_over(amended: &mut Amended, facts: &Facts, kind: Kind) -> Result<(), Str
         None if is_in_use => Ok(()),
         Some(value) if by_hand.len() == 1 && is_first(secrets.current(kind)) => {
             amended.remarks.push(format!("{FILE} takes over the {} of the machines", kind.key()));
-            amended.plan.set_secret(kind.key(), value)
+            amended.plan.set_secret(kind, value)
         }
         _ => Err(changed_on(host, kind)),
     }
 }
 
 /// Refuses to bring back a password that someone has taken from its user.
-fn check_login(amended: &Amended, facts: &Facts, kind: Kind) -> Result<(), String> {
+fn check_login(amended: &Amended, facts: &Facts, kind: Kind<'_>) -> Result<(), String> {
     let Some(user) = kind.user() else { return Ok(()) };
     let secrets = &amended.plan.secrets;
     let works = |value: &str| facts.ready().any(|it| it.accepts(kind, value));
     let is_known = match &facts.cluster {
         Ok(_) if kind == Kind::Password => true,
         Ok(cluster) => {
-            amended.situation.stage == Stage::Serving && cluster.application_passwords.is_some()
+            let is_old = facts
+                .record()
+                .and_then(Record::plan)
+                .is_none_or(|it| !it.secrets.current(kind).is_empty());
+            amended.situation.stage == Stage::Serving
+                && is_old
+                && cluster.stored_passwords.contains_key(user)
         }
         Err(why) => kind == Kind::Password && why.contains("WRONGPASS"),
     };
@@ -145,7 +156,7 @@ fn check_login(amended: &Amended, facts: &Facts, kind: Kind) -> Result<(), Strin
 fn keep_nodes_together(amended: &mut Amended, facts: &Facts) -> Result<(), String> {
     let kind = Kind::ClusterSecret;
     for process in facts.ready() {
-        let proven = setting_in(&process.variables, kind.key());
+        let proven = setting_in(&process.variables, &kind.key());
         if let Some(secret) = proven.filter(|it| !amended.plan.secrets.has(kind, it)) {
             note_previous(amended, kind, secret)?;
         }
@@ -155,18 +166,40 @@ fn keep_nodes_together(amended: &mut Amended, facts: &Facts) -> Result<(), Strin
 
 /// The secrets that must stop working.
 pub(super) fn revoking(secrets: &Secrets, facts: &Facts) -> Vec<Revoked> {
-    let mut revoking = BTreeSet::new();
-    for kind in Kind::ALL {
-        let mut values = facts.record().map(|it| it.values_of(kind)).unwrap_or_default();
-        if let Some(setting) = kind.setting() {
-            for machine in facts.machines.iter().filter(|it| it.record.is_none()) {
-                values.extend(setting_in(&machine.variables(), setting).map(str::to_owned));
-            }
+    let mut revoking = facts.record().map(|it| it.revoking.clone()).unwrap_or_default();
+    let mut add = |kind: Kind<'_>, value: &str| {
+        if !revoking.iter().any(|it| it.key == kind.key() && it.value == value) {
+            revoking.push(Revoked { key: kind.key(), value: value.to_owned(), is_closed: false });
         }
-        values.retain(|value| !secrets.has(kind, value));
-        revoking.extend(values.into_iter().map(|value| Revoked { key: kind.key().into(), value }));
+    };
+    let applied = facts.record().and_then(Record::secrets).unwrap_or_default();
+    for kind in applied.kinds() {
+        applied.valid(kind).for_each(|value| add(kind, value));
     }
-    revoking.into_iter().collect()
+    for variables in facts.machines.iter().filter(|it| it.record.is_none()).map(Machine::variables)
+    {
+        for kind in Kind::USUAL {
+            kind.setting().and_then(|it| setting_in(&variables, it)).inspect(|it| add(kind, it));
+        }
+    }
+    revoking.retain(|it| Kind::of_key(&it.key).is_some_and(|kind| !secrets.has(kind, &it.value)));
+    revoking.sort_unstable();
+    revoking
+}
+
+/// The users whose rights are new in the file, or have changed there.
+pub(super) fn defined_users(plan: &Plan, facts: &Facts) -> Vec<Step> {
+    let applied = facts.record().and_then(Record::plan).map(|it| it.users).unwrap_or_default();
+    let changed = plan.application_users().filter(|it| plan.users.get(*it) != applied.get(*it));
+    changed.map(|it| Step::DefineUser(it.to_owned())).collect()
+}
+
+/// The users that the file has lost, each with its password.
+pub(super) fn deleted_users(secrets: &Secrets, revoking: &[Revoked]) -> Vec<Step> {
+    let kinds = revoking.iter().filter_map(|it| Kind::of_key(&it.key));
+    let users: BTreeSet<_> =
+        kinds.filter(|it| secrets.current(*it).is_empty()).filter_map(Kind::user).collect();
+    users.into_iter().map(|it| Step::DeleteUser(it.to_owned())).collect()
 }
 
 /// The steps for the passwords of one user.
@@ -180,12 +213,12 @@ pub(super) struct Passwords {
 }
 
 impl Passwords {
-    pub(super) fn of(kind: Kind, secrets: &Secrets, facts: &Facts, cluster: &Cluster) -> Self {
-        let stored = match kind {
-            Kind::Password => cluster.stored_passwords,
-            _ if cluster.application_passwords.is_none() => return Self::default(),
-            _ => cluster.application_passwords,
-        };
+    pub(super) fn of(kind: Kind<'_>, secrets: &Secrets, facts: &Facts, cluster: &Cluster) -> Self {
+        let Some(user) = kind.user() else { return Self::default() };
+        let stored = cluster.stored_passwords.get(user).copied();
+        if stored.is_none() && kind != Kind::Password {
+            return Self::default();
+        }
         let works = |value: &str| facts.ready().any(|it| it.accepts(kind, value));
         let before = facts.record().and_then(Record::secrets);
         let is_new = |value: &str| before.as_ref().is_some_and(|it| !it.has(kind, value));
@@ -197,21 +230,21 @@ impl Passwords {
         let replace_setting = stored.is_none() && (wanted.len() > 1 || !missing.is_empty());
         let passwords = if replace_setting { wanted.clone() } else { missing.clone() };
         let revoked = revoking(secrets, facts).into_iter().filter(|it| it.key == kind.key());
+        let revoked = revoked.filter(|it| !it.is_closed || works(&it.value));
         let revoked: Vec<_> = revoked.map(|it| it.value).collect();
         let known = wanted.iter().chain(&revoked).filter(|it| works(it)).count();
         let has_unknown = stored.is_some_and(|count| count > known);
         let is_stored = stored.is_some() || replace_setting;
         let follows = kind == Kind::Password && is_stored && wanted.len() == 1 && !has_unknown;
-        let user = kind.user().unwrap_or_default();
         Self {
             grant: (!passwords.is_empty()).then_some(Step::Grant {
-                kind,
+                user: user.to_owned(),
                 passwords,
                 replace_setting,
             }),
             // Without stored passwords, the restart of a node revokes its setting.
             revoke: (is_stored && !revoked.is_empty())
-                .then_some(Step::Revoke { kind, passwords: revoked }),
+                .then_some(Step::Revoke { user: user.to_owned(), passwords: revoked }),
             follow: follows.then_some(Step::FollowSetting),
             remark: has_unknown.then(|| {
                 format!("the user {user} has a password that {FILE} does not know, and keeps it")

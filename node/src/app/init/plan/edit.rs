@@ -1,12 +1,14 @@
 //! The changes that `init` and `apply` make in `init.toml`. They keep its comments and its order.
 
-use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, Table, TableLike, Value};
+use toml_edit::{Array, ArrayOfTables, DocumentMut, InlineTable, Item, Table, TableLike, Value};
 
-use super::{NO_NUMBER, Node, Plan, USUAL_DAYS};
+use super::sources::on_machines;
+use super::{NO_NUMBER, Node, Plan, USUAL_DAYS, Values};
 use crate::app::Failure;
+use crate::app::init::folder::names_a_secret;
 use crate::app::init::host::Host;
 use crate::app::init::random_hex;
-use crate::app::init::secrets::Kind;
+use crate::app::init::secrets::{Kind, PREVIOUS, Secrets};
 
 /// Random bytes of a secret.
 const SECRET_BYTES: usize = 24;
@@ -45,13 +47,13 @@ proxies = []
 # After a change, `apply` keeps the old value in a further line. It works until you delete that line.
 [secrets]"#
         )];
-        for kind in Kind::ALL {
+        for kind in Kind::USUAL {
             lines.push(format!(r#"{} = "{}""#, kind.key(), random_hex(SECRET_BYTES)?));
         }
         lines.push(
             "\n# For all nodes. `driftless config list` prints the names.\n[settings]".into(),
         );
-        Ok(Self::parse(&(lines.join("\n") + "\n"))?)
+        Ok(Self::parse(&(lines.join("\n") + "\n"), Values::new())?)
     }
 
     /// Gives each host the next number.
@@ -86,8 +88,7 @@ proxies = []
 
     /// Takes a host out of all files that are written from now on. Returns its node.
     pub(crate) fn remove(&mut self, name: &str) -> Result<Node, String> {
-        let at = self.nodes.iter().position(|node| node.host.name() == name);
-        let at = at.ok_or_else(|| format!("the cluster has no host {name}"))?;
+        let at = self.position_of(name).ok_or_else(|| format!("the cluster has no host {name}"))?;
         if self.nodes.len() == 1 {
             return Err("the cluster would have no host left".to_owned());
         }
@@ -139,14 +140,101 @@ proxies = []
         self.edit(|file| put(file.as_table_mut(), "partitions", i64::from(count)))
     }
 
-    pub(crate) fn raise_revision(&mut self) -> Result<(), String> {
-        let next = integer(self.revision + 1);
-        self.edit(|file| put(file.as_table_mut(), "revision", next))
+    /// Makes the node at a position the only founder, of a cluster with this name.
+    pub(crate) fn begin_with(&mut self, first: usize, cluster: &str) -> Result<(), String> {
+        let others = (0..self.nodes.len()).filter(move |at| *at != first);
+        self.edit(|file| {
+            file.remove("removed");
+            put(file.as_table_mut(), "cluster", cluster);
+            put(file.as_table_mut(), "founders", 1);
+            for (at, number) in [first].into_iter().chain(others).zip(1_i64..) {
+                put(entry_at(file, at), "number", number);
+            }
+        })
     }
 
-    /// Sets a line of `[secrets]`.
-    pub(crate) fn set_secret(&mut self, key: &str, value: &str) -> Result<(), String> {
-        self.edit(|file| put(table(file.as_table_mut(), "secrets"), key, value))
+    pub(crate) fn set_maintenance(&mut self, at: usize, is_out: bool) -> Result<(), String> {
+        self.edit(|file| match entry_at(file, at) {
+            entry if is_out => put(entry, "maintenance", true),
+            entry => _ = entry.remove("maintenance"),
+        })
+    }
+
+    /// Names a new run. It follows the machines' `revision`, and their runs in `lineage`.
+    pub(crate) fn begin_run(&mut self, revision: u64, lineage: &[String]) -> Result<(), Failure> {
+        let mut ancestry: Array = self.ancestry.iter().filter(|it| lineage.contains(it)).collect();
+        ancestry.push(random_hex(4)?);
+        Ok(self.edit(|file| {
+            put(file.as_table_mut(), "revision", integer(revision + 1));
+            put(file.as_table_mut(), "ancestry", ancestry);
+        })?)
+    }
+
+    pub(crate) fn set_secret(&mut self, kind: Kind<'_>, value: &str) -> Result<(), String> {
+        let key = kind.key();
+        if self.written_secrets.has_source(&key) {
+            return Err(format!("the machines have another {key}: put theirs into its source"));
+        }
+        self.edit(|file| put(table(file.as_table_mut(), "secrets"), &key, value))
+    }
+
+    /// If the secret has a source, the file gets no previous value either: the machines keep that.
+    pub(crate) fn set_previous(&mut self, kind: Kind<'_>, value: &str) -> Result<(), String> {
+        let key = kind.previous_key();
+        let mut written = Value::from(value);
+        if self.written_secrets.has_source(&kind.key()) {
+            self.values.insert(on_machines(&key), value.to_owned());
+            written = source("from", "machines");
+        }
+        self.edit(|file| put(table(file.as_table_mut(), "secrets"), &key, written))
+    }
+
+    /// Takes the previous values that the machines keep, from the secrets of their last run.
+    pub(crate) fn recall(&mut self, applied: &Secrets) -> Result<(), String> {
+        for kind in applied.kinds() {
+            let key = kind.previous_key();
+            let value = applied.valid(kind).filter(|it| *it != self.secrets.current(kind)).last();
+            if let Some(value) = value.filter(|_| self.is_on_machines(&key)) {
+                self.values.insert(on_machines(&key), value.to_owned());
+            }
+        }
+        self.edit(|_| ())
+    }
+
+    /// Whether a line of `[secrets]` leaves its value to the machines.
+    pub(crate) fn is_on_machines(&self, key: &str) -> bool {
+        self.written_secrets.choices().0.contains_key(&format!("{key}.from"))
+    }
+
+    /// Replaces each secret by the name of a file. Returns those names, each with its value.
+    pub(crate) fn move_secrets(&mut self) -> Result<Vec<(String, String)>, String> {
+        if self.secrets.0.keys().any(|it| it.starts_with(PREVIOUS)) {
+            return Err(format!(
+                "finish the change of secrets first: the file has a line {PREVIOUS}"
+            ));
+        }
+        let mut file: DocumentMut = self.text.parse().map_err(|_| "it is not TOML")?;
+        let mut moved = Vec::new();
+        let mut move_out = |table: Option<&mut Item>, prefix: &str| {
+            let Some(table) = table.and_then(Item::as_table_like_mut) else { return };
+            let texts = table.iter().filter_map(|(key, it)| Some((key, it.as_str()?)));
+            let secrets = texts.filter(|(key, text)| names_a_secret(key) && !text.is_empty());
+            let secrets: Vec<_> = secrets.map(|it| (it.0.to_owned(), it.1.to_owned())).collect();
+            for (key, value) in secrets {
+                let path = format!("secrets/{prefix}{key}");
+                put(table, &key, source("file", &path));
+                moved.push((path, value));
+            }
+        };
+        move_out(file.get_mut("secrets"), "");
+        move_out(file.as_table_mut().get_mut("variables"), "");
+        for (at, node) in self.nodes.iter().enumerate() {
+            let prefix = format!("{}-", node.host.folder());
+            move_out(entry_at(&mut file, at).get_mut("variables"), &prefix);
+        }
+        self.values.extend(moved.iter().map(|(path, it)| (format!("file {path}"), it.clone())));
+        self.edit(|it| *it = file)?;
+        Ok(moved)
     }
 
     /// Sets a line of the table `settings` or `variables`.
@@ -169,7 +257,7 @@ proxies = []
     fn edit(&mut self, change: impl FnOnce(&mut DocumentMut)) -> Result<(), String> {
         let mut file: DocumentMut = self.text.parse().map_err(|_| "it is not TOML")?;
         change(&mut file);
-        *self = Self::parse(&file.to_string())?;
+        *self = Self::parse(&file.to_string(), self.values.clone())?;
         Ok(())
     }
 }
@@ -183,6 +271,10 @@ fn put(table: &mut dyn TableLike, key: &str, value: impl Into<Value>) {
     } else {
         table.insert(key, Item::Value(value));
     }
+}
+
+fn source(how: &str, what: &str) -> Value {
+    InlineTable::from_iter([(how, what)]).into()
 }
 
 fn table<'a>(above: &'a mut Table, name: &str) -> &'a mut dyn TableLike {
@@ -207,6 +299,9 @@ fn entry_of(node: &Node) -> Table {
     put(&mut entry, "host", String::from(node.host.clone()));
     if let Some(zone) = &node.zone {
         put(&mut entry, "zone", zone);
+    }
+    if let Some(ssh) = &node.ssh {
+        put(&mut entry, "ssh", ssh);
     }
     entry
 }
