@@ -40,7 +40,7 @@ class Applications:
         for name, program in (WRITERS | {"worker": WORKER}).items():
             script = f"set -a; . cluster/application.env; exec {program}"
             if name in AS_IN_DOCKER:
-                script = f"exec env $(grep ^REDIS cluster/application.env) {program}"
+                script = f"export $(grep ^REDIS cluster/application.env); exec {program}"
             self.running[name] = self.operator.start(script)
             self.checked[name] = 0
         self.check()

@@ -31,15 +31,15 @@ use super::init::plan::{self, Plan};
 use super::init::secrets::Kind;
 use super::init::{USUAL_FOLDER, advice, certificates, clients, host, write_all};
 
+/// The flags that change machines.
+const ON_MACHINES: [&str; 8] =
+    ["program", "remove", "restore", "restart", "take_out", "take_in", "adopt", "accept_loss"];
 /// Once `init.toml` has no secret.
 const IGNORED: &str =
     "# All other files have secrets, or follow from init.toml.\n*\n!.gitignore\n!init.toml\n";
 
 #[derive(Debug, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
-#[command(group = clap::ArgGroup::new("Changes").multiple(true).args([
-    "program", "remove", "restore", "restart", "take_out", "take_in", "adopt", "accept_loss",
-]))]
 pub(crate) struct Apply {
     /// Folder that `driftless init` has written
     #[arg(long, default_value = USUAL_FOLDER, value_name = "DIR")]
@@ -70,10 +70,11 @@ pub(crate) struct Apply {
     #[arg(long, conflicts_with_all = ["remove", "restore"])]
     accept_loss: bool,
     /// Move the secrets of init.toml to the folder secrets, so that git can keep the file
-    #[arg(long, conflicts_with_all = ["Changes", "dry_run", "render", "renew", "new_authority"])]
+    #[arg(long, conflicts_with_all = ON_MACHINES)]
+    #[arg(conflicts_with_all = ["dry_run", "render", "renew", "new_authority"])]
     move_secrets: bool,
     /// Only write the files of the folder; contact no machine
-    #[arg(long, conflicts_with = "Changes")]
+    #[arg(long, conflicts_with_all = ON_MACHINES)]
     render: bool,
     /// Program for the machines [default: this one]
     #[arg(long, value_name = "FILE")]
@@ -93,8 +94,8 @@ pub(crate) struct Apply {
     restore: Option<String>,
     /// Write a lost folder again, from what these machines have
     #[arg(long, value_name = "HOST,..", value_delimiter = ',', value_parser = host::ssh_name)]
-    #[arg(conflicts_with_all = ["Changes", "dry_run", "render", "renew", "new_authority"])]
-    #[arg(conflicts_with = "move_secrets")]
+    #[arg(conflicts_with_all = ["dry_run", "render", "renew", "new_authority"])]
+    #[arg(conflicts_with_all = ON_MACHINES, conflicts_with = "move_secrets")]
     recover: Vec<String>,
 }
 
@@ -171,7 +172,12 @@ fn converge(
         return Ok(Outcome::Finished);
     }
     decision.check_costs(request)?;
-    if !apply.yes && !is_confirmed()? {
+    // The rest of a recovery or an adoption must not wait for an answer.
+    let is_chore = |it: &Step| matches!(it, Step::WriteFolder | Step::Record(_) | Step::Backup(_));
+    let is_implied =
+        apply.accept_loss || apply.adopt.is_some() || decision.steps.iter().all(is_chore);
+    let is_agreed = apply.yes || request.is_second_look && is_implied;
+    if !is_agreed && !is_confirmed()? {
         return Err("nothing was changed: answer y, or give --yes".into());
     }
     if folder.read_stored(plan::FILE)? != Some(edited) {

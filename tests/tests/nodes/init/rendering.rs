@@ -158,3 +158,66 @@ fn without_apply_an_empty_machine_gets_the_present_secrets_and_the_backups() {
     assert!(variables["DRIFTLESS_PASSWORD"].starts_with("new-"));
     assert_eq!(variables["DRIFTLESS_MAXMEMORY"], "1gb");
 }
+
+#[test]
+fn secrets_may_lie_apart_or_come_from_variables() {
+    let operator = Operator::new("sources");
+    operator.run("init db1");
+    operator.edit(
+        "init.toml",
+        "[settings]",
+        "[variables]\nAWS_SECRET_ACCESS_KEY = \"hidden\"\n[settings]",
+    );
+    operator.run("apply --render");
+    let before = operator.variables("db1");
+    operator.run("apply --move-secrets");
+    let text = operator.read("init.toml");
+    assert!(!text.contains(&before["DRIFTLESS_PASSWORD"]) && !text.contains("hidden"), "{text}");
+    assert_eq!(mode(&operator.path("secrets/password")), 0o600);
+    assert_has(&operator.read(".gitignore"), "\n*\n!.gitignore\n!init.toml\n");
+    assert_has(&operator.run("apply --render"), "Nothing to do");
+
+    operator.edit("init.toml", "file = \"secrets/password\"", "env = \"SHOP_PASSWORD\"");
+    operator.refuses("apply --render", "password: the variable SHOP_PASSWORD is not set");
+    super::outcome(operator.command("apply --render").env("SHOP_PASSWORD", "from-outside"))
+        .unwrap();
+    assert_eq!(operator.variables("db1")["DRIFTLESS_PASSWORD"], "from-outside");
+}
+
+#[test]
+fn a_demand_for_certificates_gives_all_clients_one() {
+    let operator = Operator::new("mutual");
+    operator.run("init db1");
+    operator.edit("init.toml", "[settings]\n", "[settings]\ntls-clients = \"require\"\n");
+    operator.run("apply --render");
+    assert_eq!(mode(&operator.path("client.pem")), 0o600);
+    assert_has(&operator.read("connection.toml"), "PRIVATE KEY");
+    assert_has(&operator.read("haproxy.cfg"), " crt client.pem\n");
+    assert_has(&operator.read("prometheus.yaml"), "key_file: client.pem\n");
+}
+
+#[test]
+fn a_companys_certificate_must_fit_its_node() {
+    let operator = Operator::new("company");
+    operator.run("init db1 db2");
+    operator.run("init db1 db2 --dir company");
+    let issue = |from: &str, host: &str| {
+        fs::create_dir_all(operator.path("issued")).unwrap();
+        for kind in ["pem", "key"] {
+            let issued = operator.path(&format!("issued/{host}.{kind}"));
+            fs::copy(operator.0.join(format!("company/{from}/node.{kind}")), issued).unwrap();
+        }
+    };
+    operator.edit("init.toml", "[settings]", "[tls]\ncertificates = \"issued\"\n[settings]");
+    issue("db1", "db1");
+    operator.refuses("apply --render", "the certificate of db1 is not valid");
+    operator.edit("init.toml", "[tls]", "[tls]\nauthority = \"../company/ca.pem\"");
+    operator.refuses("apply --render", "issued/db2.pem");
+    issue("db1", "db2");
+    operator.refuses("apply --render", "not valid for the server db2");
+    issue("db2", "db2");
+    operator.run("apply --render");
+    assert_eq!(operator.read("db2/node.key"), operator.read("issued/db2.key"));
+    assert_has(&operator.run("apply --render"), "Nothing to do");
+    operator.refuses("apply --render --renew", "put new ones there");
+}

@@ -81,7 +81,7 @@ fn applications_can_neither_flush_nor_configure() {
 }
 
 #[test]
-fn tools_take_the_urls_of_applications_as_a_shell_reads_them() {
+fn tools_take_the_urls_of_applications_with_and_without_a_shell() {
     let operator = Operator::new("urls");
     let port = ports_in_a_row(1);
     operator.run(&format!("init {} --first-port {port}", HOSTS[0]));
@@ -96,7 +96,16 @@ fn tools_take_the_urls_of_applications_as_a_shell_reads_them() {
             &mut operator.command(&format!("cli -u {url} -h {} -p {port} acl whoami", HOSTS[0])),
         )
     };
-    for variable in ["REDIS_PY_URL", "CELERY_BROKER_URL", "CELERY_RESULT_BACKEND"] {
+    let literal = super::pairs(&operator.read("application.env"), "=").remove("REDIS_PY_URL");
+    let line = format!("cli -u {} -h {} -p {port} acl whoami", literal.unwrap(), HOSTS[0]);
+    assert_has(&operator.run(&line), "app");
+    for owner in [&operator, &stranger] {
+        assert!(!owner.read("application.env").contains(['\'', '"']));
+        owner.edit("application.env", "\nREDIS_URL", "\nCELERY_BROKER_URL='of 0.7.0'\nREDIS_URL");
+        owner.run("apply --render");
+        assert!(!owner.read("application.env").contains("NODE_EXTRA_CA_CERTS"));
+    }
+    for variable in ["REDIS_PY_URL", "CELERY_BROKER_URL"] {
         assert_has(&ask(&operator, variable).unwrap(), "app");
         assert_has(&ask(&stranger, variable).unwrap_err(), "certificate");
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::machine::Needs;
 use super::secrets::{Passwords, defined_users, deleted_users, revoking};
-use super::{Decision, Harm, Request, Situation, Wanted, costs};
+use super::{Cost, Decision, Harm, Request, Situation, Wanted, costs};
 use crate::app::apply::facts::{Facts, Health, Obstacle, Record, Revoked, Stage};
 use crate::app::apply::step::{Afterwards, Installation, Step, Target};
 use crate::app::init::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
@@ -31,8 +31,8 @@ pub(in crate::app::apply) fn steps(
     } else {
         order.converge(wanted.changes_folder, remarks)?;
     }
-    let Order { steps, waits, down, .. } = order;
-    let costs = costs::of(&steps, (plan, situation), facts, wanted);
+    let Order { steps, waits, down, mut costs, .. } = order;
+    costs.extend(costs::of(&steps, (plan, situation), facts, wanted));
     Ok(Decision { steps, costs, waits, away: situation.away.clone(), down })
 }
 
@@ -49,6 +49,7 @@ struct Order<'a> {
     begun: Record,
     steps: Vec<Step>,
     waits: Vec<String>,
+    costs: Vec<Cost>,
 }
 
 impl<'a> Order<'a> {
@@ -96,7 +97,18 @@ impl<'a> Order<'a> {
             ring: earlier.map_or(of_founding, |it| it.ring.clone()),
             ..Record::default()
         };
-        Ok(Self { plan, situation, facts, request, needs, down, begun, steps: Vec::new(), waits })
+        Ok(Self {
+            plan,
+            situation,
+            facts,
+            request,
+            needs,
+            down,
+            begun,
+            steps: Vec::new(),
+            waits,
+            costs: Vec::new(),
+        })
     }
 
     /// Brings back a cluster that does not answer. Of the nodes that serve, it restarts only those
@@ -333,8 +345,18 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// Whether each majority outlasts the stop of a node, or the operator accepts that one may not.
-    fn may_stop(&self, at: usize) -> bool {
+    fn may_stop(&mut self, at: usize) -> bool {
+        let is_allowed = self.request.allowed.contains(&Harm::Outage);
+        let is_safe = self.keeps_majorities(at);
+        if is_allowed && !is_safe {
+            let what = format!("no majority is left while {} is down", self.needs[at].target);
+            self.costs.push(Cost { harm: Harm::Outage, what });
+        }
+        is_safe || is_allowed
+    }
+
+    /// Whether each majority outlasts the stop of a node.
+    fn keeps_majorities(&self, at: usize) -> bool {
         let has_replicas = |other: &&usize| {
             self.facts.member(self.plan.nodes()[**other].number).is_none_or(|it| it.has_replicas)
         };
@@ -344,7 +366,7 @@ impl<'a> Order<'a> {
         let others =
             self.down.iter().filter(|it| **it != at).filter(has_replicas).count() + unheard.count();
         let factor = self.facts.cluster.as_ref().map_or(0, |it| it.factor);
-        others == 0 || 2 * (others + 1) < factor || self.request.allowed.contains(&Harm::Outage)
+        others == 0 || 2 * (others + 1) < factor
     }
 
     fn wait_with(&mut self, step: &str, at: usize) {

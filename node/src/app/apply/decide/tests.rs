@@ -1,24 +1,32 @@
 //! Tables of situations, each with its steps or its refusal.
 
+mod absence;
 mod machines;
 mod members;
 mod secrets;
+mod settings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Amended, Request, Wanted, WantedMachine, amend, steps};
+use driftless::settings::find;
+
+use super::{Amended, Decision, LIVE, Request, Wanted, WantedMachine, amend, steps};
 use crate::app::apply::facts::{
     Build, Cluster, Data, Facts, Files, Health, INSTALLED, Machine, Member, Process, Record, Stage,
+    Usage,
 };
 use crate::app::apply::step::Step;
 use crate::app::init::authority::TRUSTED;
+use crate::app::init::choices::setting_in;
 use crate::app::init::machine::{self, ORIGIN, Origin, SETTINGS};
-use crate::app::init::plan::{Node, Plan};
+use crate::app::init::plan::{Node, Plan, Values};
+use crate::app::init::secrets::Kind;
 use crate::app::own_node::parse_variables;
 
 const FILE: &str = r#"cluster = "shop"
 id = "1234"
 revision = 1
+ancestry = ["first"]
 partitions = 1
 first-port = 6379
 founders = 3
@@ -68,23 +76,40 @@ impl World {
 
     /// The same for another file of these three nodes.
     fn after(file: &str) -> Self {
-        let plan = Plan::parse(file).unwrap();
+        let plan = Plan::parse(file, Values::new()).unwrap();
         let program = build("0.7.0");
         let record = Record {
-            revision: plan.revision,
             ring: BTreeMap::from([("partitions".to_owned(), "1".to_owned())]),
-            file: file.to_owned(),
             ..Record::default()
         };
+        let record = record.with_file(&plan);
+        let login = |kind: Kind<'_>| Some((kind.user()?.into(), plan.secrets.current(kind).into()));
+        let logins: BTreeSet<(String, String)> =
+            plan.secrets.kinds().into_iter().filter_map(login).collect();
+        let users = plan.application_users().map(|it| (it.to_owned(), 1));
+        // Each node has 100 MiB of keys, and room for ten times that.
+        let usage =
+            Usage { memory: 100 << 20, memory_limit: 1 << 30, data: 100 << 20, ..Usage::default() };
         let machine = |node: &Node| {
             let files = files_of(&plan, node);
             let process = Process {
                 variables: parse_variables(&files[SETTINGS]),
                 program: program.digest.clone(),
                 health: Health::CaughtUp,
-                passwords: [plan.secrets.password.clone()].into(),
-                application_passwords: [plan.secrets.application_password.clone()].into(),
-                live: [("maxmemory", "0".into()), ("maxmemory-policy", "noeviction".into())].into(),
+                logins: logins.clone(),
+                live: LIVE
+                    .map(|it| {
+                        (
+                            it,
+                            find(it)
+                                .plain(
+                                    setting_in(&plan.chosen(node), it).unwrap_or(&find(it).default),
+                                )
+                                .unwrap(),
+                        )
+                    })
+                    .into(),
+                usage,
                 ..Process::default()
             };
             let cluster = Some(plan.cluster.clone());
@@ -93,16 +118,17 @@ impl World {
                 program: Some(program.clone()),
                 record: Some(record.clone()),
                 data: Some(Data { node: Some(node.number), cluster, has_past: true }),
-                volume_problem: None,
                 process: Some(process),
+                ..Machine::default()
             }
         };
-        let member = |number| Member { number, is_removed: false, is_heard: true };
+        let member =
+            |number| Member { number, is_removed: false, is_heard: true, has_replicas: true };
         let cluster = Cluster {
             members: (1..=3).map(member).collect(),
             factor: 3,
             partitions: 1,
-            application_passwords: Some(1),
+            stored_passwords: users.collect(),
             ..Cluster::default()
         };
         Self {
@@ -118,7 +144,7 @@ impl World {
                 trusted: AUTHORITY.to_owned(),
                 machines: Vec::new(),
                 silent: Vec::new(),
-                enabled: Vec::new(),
+                unretired: Vec::new(),
                 cluster: Ok(cluster),
             },
             request: Request::default(),
@@ -160,6 +186,17 @@ impl World {
         self.machines.values_mut().filter_map(|it| it.process.as_mut())
     }
 
+    /// Sets the passwords with which a user logs in, and how many the cluster stores.
+    fn logs_in(&mut self, user: &str, passwords: &[&str], stored: Option<usize>) {
+        for process in self.processes() {
+            process.logins.retain(|it| it.0 != user);
+            process.logins.extend(passwords.iter().map(|it| (user.to_owned(), (*it).to_owned())));
+        }
+        let all = &mut self.cluster().stored_passwords;
+        all.remove(user);
+        all.extend(stored.map(|count| (user.to_owned(), count)));
+    }
+
     fn records(&mut self) -> impl Iterator<Item = &mut Record> {
         self.machines.values_mut().filter_map(|it| it.record.as_mut())
     }
@@ -182,8 +219,8 @@ impl World {
         }
     }
 
-    fn decide(&self) -> Result<(Amended, Vec<Step>), String> {
-        let given = Plan::parse(&self.file)?;
+    fn decide(&self) -> Result<(Amended, Decision), String> {
+        let given = Plan::parse(&self.file, Values::new())?.as_edited()?;
         let machine =
             |node: &Node| self.machines.get(node.host.name()).cloned().unwrap_or_default();
         let machines = given.nodes().iter().map(machine).collect();
@@ -192,10 +229,25 @@ impl World {
         let Amended { plan, situation, remarks } = &mut amended;
         let wanted =
             |node| WantedMachine { files: files_of(plan, node), program: self.program.clone() };
-        let wanted =
-            Wanted { machines: plan.nodes().iter().map(wanted).collect(), changes_folder: false };
-        let steps = steps(plan, situation, &facts, &wanted, remarks)?;
-        Ok((amended, steps))
+        let machines = plan.nodes().iter().map(wanted).collect();
+        let wanted = Wanted { machines, changes_folder: false, failures: Vec::new() };
+        let decision = steps((plan, situation), &facts, (&wanted, &self.request), remarks)?;
+        decision.check_costs(&self.request)?;
+        Ok((amended, decision))
+    }
+
+    /// The steps, and how many things wait.
+    fn outcome(&self) -> Result<String, String> {
+        let (_, Decision { mut steps, waits, .. }) = self.decide()?;
+        // Nearly every run ends with a record that only shuts other copies out.
+        let begun = steps.iter().position(|it| matches!(it, Step::Record(_)));
+        if let Some([Step::Record(first), .., Step::Record(last)]) = begun.map(|at| &steps[at..])
+            && *last == (Record { lineage: Vec::new(), ..first.clone() })
+        {
+            steps.pop();
+        }
+        let waits = (!waits.is_empty()).then(|| format!("{} left", waits.len()));
+        Ok(steps.iter().map(short).chain(waits).collect::<Vec<_>>().join(", "))
     }
 
     /// The file after this run.
@@ -223,6 +275,11 @@ fn short(step: &Step) -> String {
         }
         Step::Grant { passwords, .. } => format!("store {}", passwords.join("+")),
         Step::Revoke { passwords, .. } => format!("revoke {}", passwords.join("+")),
+        Step::DefineUser(user) => format!("define {user}"),
+        Step::DeleteUser(user) => format!("delete {user}"),
+        Step::AcceptLoss(target) => format!("accept {target}"),
+        Step::Stop(target) => format!("stop {target}"),
+        Step::Adopt { target, .. } => format!("adopt {target}"),
         Step::WriteFolder => "folder".into(),
         Step::Record(Record { stage: Stage::Serving, .. }) => "record".into(),
         Step::Record(Record { stage, .. }) => format!("record {stage:?}"),
@@ -263,8 +320,7 @@ fn check(rows: &[Row]) {
     for (name, change, outcome) in rows {
         let mut world = World::healthy();
         change(&mut world);
-        let steps =
-            world.decide().map(|(_, steps)| steps.iter().map(short).collect::<Vec<_>>().join(", "));
+        let steps = world.outcome();
         let is_right = match (&steps, outcome.strip_prefix('!')) {
             (Ok(steps), None) => *steps == expand(outcome),
             (Err(refusal), Some(words)) => refusal.contains(words),

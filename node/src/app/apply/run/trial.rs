@@ -38,7 +38,7 @@ impl Runner<'_> {
         Err(verdict(target, &problem, taken_back))
     }
 
-    /// Lets a machine keep its files, if its node served when this run began. Returns whether it did.
+    /// Lets a machine keep its files, if its node has served. Returns whether it did.
     pub(super) fn keep_good(&mut self, target: &Target) -> Result<bool, Failure> {
         let has_served = self.facts.cluster.is_ok()
             && self.facts.machines[target.at].ready().is_some_and(|it| !it.logins.is_empty());

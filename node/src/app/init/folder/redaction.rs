@@ -49,3 +49,25 @@ fn redacted(line: &str, valid: &[&str]) -> String {
     }
     format!("# {} is revoked\n", name.trim_start_matches(['#', ' ']).trim())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_secrets_that_no_longer_work_are_taken_out() {
+        for (line, stays) in [
+            ("password = \"new $1\"\n", true),
+            ("DRIFTLESS_PASSWORD=\"new \\$1\"\n", true),
+            ("REDIS_URL=rediss://app:new%20%241@db:1\n", true),
+            ("password = { env = \"A\" }\n", true),
+            ("host = \"old\"\n", true),
+            ("previous-password = \"new $12\"\n", false),
+            ("# password = \"old\"\n", false),
+            ("      credentials: \"old\"\n", false),
+            ("CELERY_BROKER_URL='rediss://app:old@db:1'\n", false),
+        ] {
+            assert_eq!(redacted(line, &["new $1"]) == line, stays, "{line}");
+        }
+    }
+}

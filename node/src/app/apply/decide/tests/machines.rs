@@ -1,6 +1,6 @@
 //! Settings, programs and files.
 
-use super::{FILE, Health, SETTINGS, Step, TRUSTED, World, build, check};
+use super::{Decision, FILE, Health, SETTINGS, Step, TRUSTED, World, build, check};
 use crate::app::init::authority::{NODE_CERTIFICATE, NODE_KEY};
 use crate::app::init::machine::UNIT;
 
@@ -11,8 +11,8 @@ fn only_what_must_restart_does() {
         ("a comment", |it| it.set("# hello"), "folder, record"),
         (
             "a setting that CONFIG SET changes",
-            |it| it.set("maxmemory = \"1kb\""),
-            "folder, record, tune db1 1024, install db1, tune db2 1024, install db2, tune db3 1024, \
+            |it| it.set("maxmemory = \"1gb\""),
+            "folder, record, tune db1 1073741824, install db1, tune db2 1073741824, install db2, tune db3 1073741824, \
              install db3",
         ),
         (
@@ -80,8 +80,34 @@ fn a_second_run_goes_on() {
         ),
         ("restarted", |it| it.process("db2").health = Health::Ready, "folder, record, await db2"),
         ("a record is missing", |it| it.machine("db3").record = None, "folder, record"),
-        ("the folder is ahead", |it| it.edit("revision = 1", "revision = 2"), "folder, record"),
-        ("the folder is behind", |it| it.edit("revision = 1", "revision = 0"), "!is an older copy"),
+        (
+            "the folder is ahead",
+            |it| it.edit("\"first\"", "\"first\", \"failed\""),
+            "folder, record",
+        ),
+        ("the folder is behind", |it| it.edit("first", "earlier"), "!is an older copy"),
+        (
+            "it has counted failed runs of its own",
+            |it| {
+                it.edit("revision = 1", "revision = 9");
+                it.edit("\"first\"", "\"earlier\", \"failed\"");
+            },
+            "!is an older copy",
+        ),
+        (
+            "another copy has not finished its run",
+            |it| it.records().for_each(|record| record.lineage.push("other".into())),
+            "folder, record",
+        ),
+        (
+            "release 0.7 has named no run",
+            |it| {
+                it.records().for_each(|record| record.lineage.clear());
+                it.edit("revision = 1", "revision = 0");
+            },
+            "!is an older copy",
+        ),
+        ("a restart on request", |it| it.request.restarts = true, "folder, record, each(restart)"),
     ]);
 }
 
@@ -129,6 +155,14 @@ fn nodes_that_are_down_are_mended_before_any_restart() {
                 it.facts.cluster = Err("expired".into());
             },
             "folder, install db2, look again",
+        ),
+        (
+            "a setting keeps the operator out",
+            |it| {
+                it.edit_on("db1", "\n", "\nDRIFTLESS_MAX_CLIENTS=1\n");
+                it.facts.cluster = Err("too many clients".into());
+            },
+            "folder, install db1, restart db1, look again",
         ),
         (
             "that has not helped",
@@ -180,8 +214,19 @@ fn a_wrong_file_names_its_fault() {
         ("a variable", |it| it.file.push_str("[variables]\nPEERS = 1"), "!PEERS is a setting"),
         ("a command", |it| it.file.push_str("[variables]\n\"a;b\" = 1"), "!no name of a variable"),
         ("the ring", |it| it.file.push_str("[ring]\nfactor = 99"), "!factor must be a number"),
+        (
+            "a lasting flag",
+            |it| it.file.push_str("[variables]\nDRIFTLESS_ACCEPT_LOSS = true"),
+            "!each later loss",
+        ),
+        (
+            "an option for ssh",
+            |it| it.file.push_str("ssh = \"-oProxyCommand=x\""),
+            "!no name for ssh",
+        ),
+        ("a source", |it| it.edit("\"admin-1\"", "{ safe = \"a\" }"), "!password: write a text"),
         ("no secret", |it| it.edit("admin-1", ""), "!password is empty"),
-        ("no quotes", |it| it.edit("\"admin-1\"", "12345"), "!line 10: put the value in double"),
+        ("no quotes", |it| it.edit("\"admin-1\"", "12345"), "!line 11: put the value in double"),
     ]);
 }
 
@@ -197,7 +242,7 @@ fn the_first_run_takes_over_the_edits_on_machines() {
     assert!(file.contains("[settings]\nio-threads = \"2\"\n"), "{file}");
     assert!(file.contains("[variables]\nAWS_REGION = \"north\"\n"), "{file}");
     assert!(file.contains("\"db2\"\n\n[nodes.settings]\nlog = \"\"\n"), "{file}");
-    let (_, steps) = world.decide().unwrap();
+    let steps = world.decide().unwrap().1.steps;
     assert!(!steps.iter().any(|it| matches!(it, Step::Restart(_))), "{steps:?}");
 }
 
@@ -206,7 +251,7 @@ fn a_later_run_shows_each_edit_that_it_overwrites_but_no_secret() {
     let mut world = World::healthy();
     world.edit_on("db2", "\n", "\nDRIFTLESS_IO_THREADS=2\nAWS_SECRET_ACCESS_KEY=hidden\n");
     world.machine("db2").files.insert(UNIT, "Nice=5\nEnvironment=KEY=hidden".into());
-    let (amended, steps) = world.decide().unwrap();
+    let (amended, Decision { steps, .. }) = world.decide().unwrap();
     assert_eq!(amended.plan.text(), FILE);
     let Step::Install(installation) = &steps[2] else { panic!("{steps:?}") };
     assert_eq!(installation.files, [UNIT, SETTINGS]);
@@ -217,4 +262,18 @@ fn a_later_run_shows_each_edit_that_it_overwrites_but_no_secret() {
         "io-threads: 2 -> none",
     ];
     assert_eq!(installation.changes, shown);
+}
+
+#[test]
+fn another_copy_may_replace_an_unfinished_run_but_not_its_secrets() {
+    let lineages = |from: &str, to: &str| {
+        let mut world = World::healthy();
+        world.edit(from, to);
+        let steps = world.decide().unwrap().1.steps.into_iter();
+        let records =
+            steps.filter_map(|it| if let Step::Record(it) = it { Some(it) } else { None });
+        records.map(|it| it.lineage.concat()).collect::<Vec<_>>()
+    };
+    assert_eq!(lineages("[settings]", "[settings]\nio-threads = 2"), ["first", ""]);
+    assert_eq!(lineages("token-1", "token-2"), [""]);
 }

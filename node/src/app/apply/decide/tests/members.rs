@@ -1,6 +1,8 @@
 //! Foundings, joins, removals and restores.
 
 use super::{ORIGIN, Stage, TRUSTED, World, check};
+use crate::app::apply::decide::{Adoption, Harm};
+use crate::app::apply::facts::{Data, Machine};
 
 fn remove(world: &mut World, host: &str) {
     world.request.remove.push(host.to_owned());
@@ -34,7 +36,7 @@ fn a_cluster_is_begun_once_unless_the_operator_asks() {
             "interrupted after the founding",
             |it| {
                 it.records().for_each(|record| record.stage = Stage::Founding);
-                it.cluster().application_passwords = None;
+                it.logs_in("app", &[], None);
                 it.facts.is_marked = false;
             },
             "folder, record Founding, set up, each(backup), mark, record",
@@ -145,7 +147,7 @@ fn machines_join_before_others_leave() {
             "the dead machine returns",
             |it| {
                 it.file.push_str("[[removed]]\nnumber = 4\nhost = \"db4\"\n");
-                it.facts.enabled.push("db4".into());
+                it.facts.unretired.push("db4".into());
                 remove(it, "db4");
             },
             "folder, record, disable db4",
@@ -155,6 +157,7 @@ fn machines_join_before_others_leave() {
             |it| {
                 it.delete(3);
                 it.file.push_str("[ring]\nfactor = 2\n");
+                it.request.allowed.push(Harm::FewerReplicas);
                 remove(it, "db3");
             },
             "folder, record, install db1, install db2, ring factor 2, retire db3, record",
@@ -242,6 +245,23 @@ fn no_slip_retires_or_confuses_a_machine() {
             |it| _ = it.machine("db2").files.insert(TRUSTED, String::new()),
             "!db2 trusts none of the authorities",
         ),
-        ("a volume", |it| it.machine("db3").volume_problem = Some("late".into()), "!db3: late"),
     ]);
+}
+
+#[test]
+fn an_adopted_server_becomes_the_only_founder() {
+    let mut world = World::healthy();
+    let adoption = Adoption { host: "db2".into(), folder: "/redis/driftless".into() };
+    world.request.adoption = Some(adoption);
+    assert!(world.outcome().unwrap_err().contains("has no folder /redis/driftless"));
+    let adoptee = Some(Data { node: Some(1), cluster: Some("driftless".into()), has_past: true });
+    world.machine("db2").adoptee.clone_from(&adoptee);
+    assert!(world.outcome().unwrap_err().contains("needs a new folder"));
+    world.lose_all();
+    world.facts.is_marked = false;
+    world.machines.insert("db2", Machine { adoptee, ..Machine::default() });
+    let steps = "folder, adopt db2, each(install, start), each(await), settle, look again";
+    assert_eq!(world.outcome().unwrap(), super::expand(steps));
+    let file = world.amended_file();
+    assert!(file.contains("founders = 1") && file.contains("number = 1\nhost = \"db2\""), "{file}");
 }

@@ -1,20 +1,16 @@
 //! Changes of secrets, by the file and by hand.
 
-use super::{FILE, World, check};
+use super::{FILE, Kind, Plan, Values, World, check};
 use crate::app::apply::facts::Revoked;
 
 const HOSTS: [&str; 3] = ["db1", "db2", "db3"];
 
 /// A finished run has changed this line, and both values work.
-fn rotate(world: &mut World, key: &str, old: &str, new: &str) {
+pub(super) fn rotate(world: &mut World, key: &str, old: &str, new: &str) {
     let line = format!("{new}\"\nprevious-{key} = \"{old}");
     *world = World::after(&FILE.replace(old, &line));
-    if key == "password" {
-        world.cluster().stored_passwords = Some(2);
-        world.processes().for_each(|it| _ = it.passwords.insert(old.into()));
-    } else if key == "application-password" {
-        world.cluster().application_passwords = Some(2);
-        world.processes().for_each(|it| _ = it.application_passwords.insert(old.into()));
+    if let Some(user) = Kind::of_key(key).and_then(Kind::user) {
+        world.logs_in(user, &[old, new], Some(2));
     }
 }
 
@@ -22,7 +18,9 @@ fn rotate(world: &mut World, key: &str, old: &str, new: &str) {
 fn change_by_hand(world: &mut World, hosts: &[&str]) {
     for host in hosts {
         world.edit_on(host, "admin-1", "by-hand");
-        world.process(host).passwords = ["by-hand".to_owned()].into();
+        let logins = &mut world.process(host).logins;
+        logins.retain(|it| it.0 != "default");
+        logins.insert(("default".into(), "by-hand".into()));
     }
 }
 
@@ -90,15 +88,18 @@ fn an_interrupted_change_locks_nobody_out() {
             "granted, but no file says so",
             |it| {
                 it.edit("app-1", "app-2");
-                it.cluster().application_passwords = Some(2);
-                it.processes().for_each(|it| _ = it.application_passwords.insert("app-2".into()));
+                it.logs_in("app", &["app-1", "app-2"], Some(2));
             },
             "folder, record",
         ),
         (
             "revoked, but connections are open",
             |it| {
-                let old = Revoked { key: "application-password".into(), value: "app-0".into() };
+                let old = Revoked {
+                    key: "application-password".into(),
+                    value: "app-0".into(),
+                    is_closed: false,
+                };
                 it.records().for_each(|record| record.revoking.push(old.clone()));
             },
             "folder, record, revoke app-0, record",
@@ -113,15 +114,11 @@ fn an_interrupted_change_locks_nobody_out() {
 fn a_password_that_was_changed_by_hand_is_never_changed_back() {
     check(&[
         ("on a machine", |it| change_by_hand(it, &["db2"]), "!db2 has a password that init.toml"),
-        (
-            "by ACL SETUSER",
-            |it| it.processes().for_each(|it| it.application_passwords.clear()),
-            "!the user app does not log in",
-        ),
+        ("by ACL SETUSER", |it| it.logs_in("app", &[], Some(1)), "!the user app does not log in"),
         (
             "by CONFIG SET",
             |it| {
-                it.processes().for_each(|it| it.passwords.clear());
+                it.logs_in("default", &[], Some(1));
                 it.facts.cluster = Err("db1: WRONGPASS".into());
             },
             "!the user default does not log in",
@@ -130,8 +127,7 @@ fn a_password_that_was_changed_by_hand_is_never_changed_back() {
             "and then in the file",
             |it| {
                 it.edit("admin-1", "by-hand");
-                it.cluster().stored_passwords = Some(1);
-                it.processes().for_each(|it| it.passwords = ["by-hand".to_owned()].into());
+                it.logs_in("default", &["by-hand"], Some(1));
             },
             "folder, record, revoke admin-1, each(install, restart), follow, record",
         ),
@@ -139,17 +135,15 @@ fn a_password_that_was_changed_by_hand_is_never_changed_back() {
             "the previous one was revoked",
             |it| {
                 rotate(it, "application-password", "app-1", "app-2");
-                it.cluster().application_passwords = Some(1);
-                it.processes().for_each(|it| _ = it.application_passwords.remove("app-1"));
+                it.logs_in("app", &["app-2"], Some(1));
             },
             "",
         ),
-        ("a further one stays", |it| it.cluster().stored_passwords = Some(2), ""),
+        ("a further one stays", |it| it.logs_in("default", &["admin-1"], Some(2)), ""),
         (
             "the user was deleted",
             |it| {
-                it.cluster().application_passwords = None;
-                it.processes().for_each(|it| it.application_passwords.clear());
+                it.logs_in("app", &[], None);
             },
             "",
         ),
@@ -185,7 +179,7 @@ fn the_first_run_keeps_the_newest_password() {
             |it| {
                 it.forget_apply();
                 it.facts.is_marked = false;
-                it.processes().for_each(|it| it.application_passwords.clear());
+                it.logs_in("app", &[], Some(1));
             },
             "!the user app does not log in",
         ),
@@ -199,4 +193,44 @@ fn the_first_run_keeps_the_newest_password() {
             "!or as previous-password to change it",
         ),
     ]);
+}
+
+#[test]
+fn the_users_follow_the_file() {
+    fn with_shop() -> String {
+        FILE.replace(
+            "[secrets]\n",
+            "[users]\nshop = \"~shop:*\"\n[secrets]\nshop-password = \"shop-1\"\n",
+        )
+    }
+    fn edit(world: &mut World, from: &str, to: &str) {
+        *world = World::after(&with_shop());
+        world.edit(from, to);
+    }
+    check(&[
+        ("a new one", |it| it.file = with_shop(), "define shop, folder, record"),
+        ("other rights", |it| edit(it, "shop:*", "cart:*"), "define shop, folder, record"),
+        ("another password", |it| edit(it, "shop-1", "shop-2"), "grant shop-2, folder, record"),
+        ("no password", |it| edit(it, "shop-password", "# "), "!lacks shop-password"),
+        ("only a password", |it| edit(it, "shop = ", "# "), "!shop-password is no secret"),
+        ("a password among the rights", |it| edit(it, "~shop:*", ">open"), "!only rights"),
+        ("a reserved name", |it| edit(it, "shop = ", "application = "), "!is reserved"),
+        (
+            "both lines are deleted",
+            |it| edit(it, &with_shop(), FILE),
+            "folder, record, delete shop, record",
+        ),
+    ]);
+}
+
+#[test]
+fn a_secret_with_a_source_never_enters_the_file() {
+    let text = FILE.replace("\"app-1\"", "{ env = \"APP\" }");
+    let read = |text: &str| Plan::parse(text, Values::from([("env APP".into(), "app-2".into())]));
+    let mut plan = read(&text).unwrap();
+    plan.set_previous(Kind::APPLICATION, "app-1").unwrap();
+    assert!(!plan.text().contains("app-"), "{}", plan.text());
+    let mut copy = read(plan.text()).unwrap();
+    copy.recall(&plan.secrets).unwrap();
+    assert_eq!(copy.secrets.valid(Kind::APPLICATION).collect::<Vec<_>>(), ["app-2", "app-1"]);
 }
