@@ -13,7 +13,7 @@ from shell import WORK, expect, shell, until
 ISSUE = """
 key='-newkey rsa:2048 -nodes -days 30'
 openssl req -x509 $key -subj /CN=company -keyout ca.key -out company-ca.pem \
-    -addext keyUsage=critical,keyCertSign 2>/dev/null
+    -addext basicConstraints=critical,CA:true -addext keyUsage=critical,keyCertSign 2>/dev/null
 for host in {hosts}; do
     openssl req -x509 $key -subj /CN=$host -CA company-ca.pem -CAkey ca.key -keyout $host.key \
         -out $host.pem -addext basicConstraints=CA:false \

@@ -64,7 +64,7 @@ impl Ssh {
         let (sender, words) = channel();
         std::thread::spawn(move || {
             for line in errors.split(b'\n').map_while(Result::ok) {
-                let line = without_controls(String::from_utf8_lossy(&line).trim()).to_string();
+                let line = without_controls(String::from_utf8_lossy(&line).trim());
                 // A tunnel fails whenever its node is down. Other lines may ask for a login.
                 if !line.starts_with("channel ") {
                     eprintln!("{line}");
@@ -83,7 +83,7 @@ impl Ssh {
     pub(super) fn failure(&mut self, host: &str, printed: &str) -> Closed {
         let status = self.process.wait().ok().and_then(|it| it.code());
         let words = std::iter::from_fn(|| self.words.recv_timeout(LAST_WORDS_WITHIN).ok());
-        let printed = printed.lines().map(|it| without_controls(it.trim()).to_string());
+        let printed = printed.lines().map(|it| without_controls(it.trim()));
         judge(host, status, &words.chain(printed).filter(|it| !it.is_empty()).collect::<Vec<_>>())
     }
 }

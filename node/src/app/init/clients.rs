@@ -21,6 +21,13 @@ const ALERTS: &str = include_str!("../../../packaging/alerts.yaml");
 /// Where Node.js finds the authorities. A file of variables cannot name its own folder, and a
 /// fixed path stays right wherever the file is copied.
 const INSTALLED_AUTHORITIES: &str = "/etc/driftless/ca.pem";
+/// A section of `haproxy.cfg`, for a cluster with a certificate for clients.
+const PRELOAD: &str = "
+# Only `bind` looks for a certificate beside this file. The servers below then find it loaded.
+frontend certificate
+    disabled
+    bind abns@unused ssl{identity}
+";
 /// The bytes of PEM text that a URL has to escape.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 
@@ -117,6 +124,8 @@ fn haproxy(plan: &Plan, has_identity: bool) -> String {
     let servers = servers(plan);
     let http = ports.http;
     let identity = if has_identity { format!(" crt {CLIENT}") } else { String::new() };
+    let preload =
+        if has_identity { PRELOAD.replace("{identity}", &identity) } else { String::new() };
     format!(
         "# For HAProxy 2.4 or newer, with {TRUSTED} beside this file. TLS passes through to the nodes,
 # so clients must dial localhost, or a name from the list `proxies` of init.toml.
@@ -124,7 +133,7 @@ global
     default-path config
     # After a reload, the old process checks no node, so its clients must move to the new one.
     hard-stop-after 10s
-
+{preload}
 listen driftless
     mode tcp
     bind {bind}

@@ -119,12 +119,12 @@ impl Plan {
     pub(crate) fn read_edited(folder: &Folder) -> Result<Self, Failure> {
         let text = folder.read(FILE)?.unwrap_or_default();
         let sources = Sources { values: Values::new(), folder: Some(folder.root()) };
-        let plan = Self::resolve(&text, sources).and_then(Self::as_edited);
+        let plan = Self::resolve(&text, sources).and_then(Self::edited);
         plan.map_err(|problem| wrong(folder, &problem))
     }
 
     /// The further checks of a file that is to be applied. One that was applied needs none.
-    pub(crate) fn as_edited(self) -> Result<Self, String> {
+    pub(crate) fn edited(self) -> Result<Self, String> {
         if self.nodes.is_empty() {
             return Err("it has no [[nodes]]".to_owned());
         }

@@ -151,8 +151,13 @@ impl OutgoingStreams {
 }
 
 impl Outgoing {
-    /// A step that cannot leave still takes its number, so the receiver sees the gap.
+    /// A step that cannot leave still takes its number, so the receiver sees the gap. The answer to
+    /// a poll takes none, because the receiver asks again.
     fn send(&mut self, to: NodeId, step: RedirectStep<'_>, context: &mut Context<'_>) {
+        let is_answer = matches!(step, RedirectStep::Echo(_) | RedirectStep::CaughtUp(_));
+        if is_answer && is_swamped(to, context) {
+            return;
+        }
         self.sent += 1;
         let length = if let RedirectStep::Invalidate { keys, .. } = step { keys.len() } else { 0 };
         if context.begun && !is_swamped(to, context) {

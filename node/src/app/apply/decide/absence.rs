@@ -1,7 +1,7 @@
 //! Machines that a run leaves alone, and whether enough others remain.
 
 use super::{Amended, Request};
-use crate::app::apply::facts::{Facts, Obstacle, Stage};
+use crate::app::apply::facts::{Facts, Machine, Obstacle, Stage};
 use crate::app::init::plan::{FILE, Plan};
 
 const RECOVERY: &str = "If their data is lost for good, give each of those nodes an empty machine, \
@@ -32,7 +32,7 @@ pub(super) fn check_obstacles(plan: &Plan, facts: &Facts, request: &Request) -> 
         ))
     } else if 2 * problems.len() < plan.nodes().len() {
         Ok(())
-    } else if facts.cluster.is_ok() || !facts.machines.iter().any(|it| it.is_silent()) {
+    } else if facts.cluster.is_ok() || !facts.machines.iter().any(Machine::is_silent) {
         Err(format!("{said}. A run needs most of the machines"))
     } else {
         Err(format!(

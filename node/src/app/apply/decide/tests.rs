@@ -220,7 +220,7 @@ impl World {
     }
 
     fn decide(&self) -> Result<(Amended, Decision), String> {
-        let given = Plan::parse(&self.file, Values::new())?.as_edited()?;
+        let given = Plan::parse(&self.file, Values::new())?.edited()?;
         let machine =
             |node: &Node| self.machines.get(node.host.name()).cloned().unwrap_or_default();
         let machines = given.nodes().iter().map(machine).collect();
