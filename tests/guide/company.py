@@ -119,8 +119,9 @@ def own_certificates(life: Life) -> None:
     cluster.expect_refusal("driftless apply", "--allow outage")
     operator.follow("driftless apply --allow outage")
     life.reload_haproxy()
-    through_proxy = "driftless cli -h localhost -p 6380 ping"
-    until("HAProxy passes the operator on", lambda: operator.run(through_proxy))
+    tls = "--tls --cacert cluster/ca.pem --cert cluster/client.pem --key cluster/client.pem"
+    through_proxy = f"driftless cli {tls} -h localhost -p 6380 ping 2>&1 | grep NOAUTH"
+    until("HAProxy passes a client on to a node", lambda: operator.run(through_proxy))
     operator.follow("sed -i /^tls-clients/d cluster/init.toml\ndriftless apply")
     cluster.applications.restart()
 
