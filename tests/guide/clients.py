@@ -32,14 +32,14 @@ class Applications:
         # How much of each output has been checked.
         self.checked: dict[str, int] = {}
 
-    def restart(self) -> None:
-        """Gives the applications the present application.env."""
+    def restart(self, *, has_quotes: bool = False) -> None:
+        """Gives the applications the present application.env. Only a shell takes quotes away."""
         if self.running:
             self.check()
             self.stop()
         for name, program in (WRITERS | {"worker": WORKER}).items():
             script = f"set -a; . cluster/application.env; exec {program}"
-            if name in AS_IN_DOCKER:
+            if name in AS_IN_DOCKER and not has_quotes:
                 script = f"export $(grep ^REDIS cluster/application.env); exec {program}"
             self.running[name] = self.operator.start(script)
             self.checked[name] = 0

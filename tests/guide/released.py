@@ -81,7 +81,7 @@ def upgrade(life: Life) -> None:
         machine.run(f"rm -r {HOME}/{machine.name} {HOME}/driftless")
     edit_by_hand(cluster)
     operator.run("haproxy -D -f cluster/haproxy.2.cfg -p haproxy.pid")
-    cluster.applications.restart()
+    cluster.applications.restart(has_quotes=True)
 
     laptop.install_program(WORK / "driftless")
     apply, finish = life.guide.blocks("Upgrade", "sh", "sh")

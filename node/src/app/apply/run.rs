@@ -87,7 +87,7 @@ impl<'a> Runner<'a> {
             Step::Restart(target) => self.restart(target),
             Step::Await(target) => self.await_node(target.at),
             Step::Found => self.call(0, &["found"]),
-            Step::Load { backup } => self.load(backup),
+            Step::Load { backup } => self.without_eviction(|| self.load(backup)),
             Step::SetUp => self.anywhere(|it| Ok(users::set_up(it, self.plan)?)),
             Step::SetRing { name, value } => self.set_ring(name, value),
             Step::Settle => self.settle(&Value::Null),
@@ -232,6 +232,22 @@ impl<'a> Runner<'a> {
             }
             Ok(())
         })
+    }
+
+    /// A load has a tunnel to one node only, so it could not tell whether the others have evicted.
+    fn without_eviction(&self, work: impl FnOnce() -> Result<(), Failure>) -> Result<(), Failure> {
+        let mut evicting = Vec::new();
+        for (node, machine) in self.plan.nodes().iter().zip(&self.wanted.machines) {
+            let mut variables = parse_variables(&machine.files[SETTINGS]);
+            if let Some(policy) = variables.remove("DRIFTLESS_MAXMEMORY_POLICY") {
+                evicting.push((node.host.name(), policy));
+            }
+        }
+        let set = |host, policy| trial::set(&mut self.connect(host)?, "maxmemory-policy", policy);
+        let stopped = evicting.iter().try_for_each(|(host, _)| set(host, "noeviction"));
+        let done = stopped.and_then(|()| work());
+        let resumed = evicting.iter().try_for_each(|(host, policy)| set(host, policy));
+        done.and(resumed)
     }
 
     /// Runs `cli --load` with the variables of a node, which lead to the bucket.

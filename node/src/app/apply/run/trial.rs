@@ -115,7 +115,11 @@ fn verdict(target: &Target, problem: &Failure, taken_back: Result<(), Failure>) 
     format!("{target} does not serve after this change: {problem}. {outcome}").into()
 }
 
-fn set(connection: &mut Connection, setting: &'static str, value: &str) -> Result<(), Failure> {
+pub(super) fn set(
+    connection: &mut Connection,
+    setting: &'static str,
+    value: &str,
+) -> Result<(), Failure> {
     let name = name_in_redis(setting);
     match connection.ask(&["CONFIG", "SETLOCAL", name, value]) {
         // Until then, CONFIG SET changes one node.
