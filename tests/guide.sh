@@ -22,7 +22,7 @@ has_tools() {
 }
 
 [[ $EUID == 0 ]] || fail "This needs root, because its machines run systemd, sshd and sudo."
-hash node npm 2>/dev/null || fail "This needs Node.js and npm."
+hash node npm 2>/dev/null || fail "This needs Node.js 26 and npm."
 if ! has_tools && hash apt-get 2>/dev/null; then
     { timeout 60 apt-get update && DEBIAN_FRONTEND=noninteractive timeout 180 apt-get install --yes \
         --no-install-recommends "${packages[@]}"; } >/dev/null || true

@@ -45,9 +45,9 @@ jobs:
         if: runner.os == 'macOS'
         env:
           CARGO_BUILD_TARGET: ${{ matrix.target }}
-          RUSTUP_TOOLCHAIN: "1.95"
+          RUSTUP_TOOLCHAIN: "1.100"
         run: |
-          rustup toolchain install 1.95 --profile minimal --component llvm-tools
+          rustup toolchain install 1.100 --profile minimal --component llvm-tools
           node/packaging/dist/build.sh driftless
       - name: Compare the version with the tag
         if: github.ref_type == 'tag'

@@ -15,7 +15,7 @@ concurrency:
 env:
   CARGO_INCREMENTAL: "0"
   INSTA_UPDATE: "no"
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   checks:
@@ -23,8 +23,11 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component rustfmt
+        run: rustup toolchain install 1.100 --profile minimal --component rustfmt
       # The power cuts and the test of the guide mount volumes, which needs root.
       - name: Run all checks that have no job of their own
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim planted
@@ -35,7 +38,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy
+        run: rustup toolchain install 1.100 --profile minimal --component clippy
       - name: Lint the code
         run: cargo clippy --locked --workspace --all-targets -- -D warnings
       - name: Build the reference
@@ -50,7 +53,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal
+        run: rustup toolchain install 1.100 --profile minimal
       - name: Test the node in a simulated network
         run: cargo madsim --locked
 
@@ -60,7 +63,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal
+        run: rustup toolchain install 1.100 --profile minimal
       - name: Show each planted bug by its witnesses
         run: sim/mutants.py check
 
@@ -70,7 +73,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal
+        run: rustup toolchain install 1.100 --profile minimal
       - name: Install Valgrind
         run: sudo apt-get update && sudo apt-get install --yes valgrind
       - name: Compare the instructions of the main loads with their baseline
@@ -82,7 +85,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy
+        run: rustup toolchain install 1.100 --profile minimal --component clippy
       - name: Run the tests
         run: cargo test --locked --workspace --no-fail-fast
       - name: Lint the code for macOS

@@ -15,14 +15,17 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v4
         with:
           # The upgrade builds the last release from the history.
           fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal
+        run: rustup toolchain install 1.100 --profile minimal
       - name: Run all steps
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" tests/guide.sh --all
       - name: Run them again, and kill each apply once
@@ -38,7 +41,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -46,6 +49,6 @@ jobs:
           go-version: stable
           cache: false
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal
+        run: rustup toolchain install 1.100 --profile minimal
       - name: Run the manual's examples in all languages
         run: cargo run --locked -p driftless-tests -- examples --all

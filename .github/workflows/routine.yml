@@ -14,15 +14,18 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v4
         with:
           # The rolling upgrade builds the last release from the history.
           fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Install the tools and the libraries
         run: |
-          rustup toolchain install 1.95 --profile minimal
+          rustup toolchain install 1.100 --profile minimal
           sudo apt-get update
           sudo apt-get install --yes libfaketime redis-server ruby-sidekiq
           python3 -m venv target/clients/python

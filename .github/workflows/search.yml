@@ -24,8 +24,8 @@ jobs:
       - uses: actions/checkout@v4
       - name: Build the simulator
         run: |
-          rustup toolchain install 1.95 --profile minimal
-          cargo +1.95 build --locked --release -p driftless-sim
+          rustup toolchain install 1.100 --profile minimal
+          cargo +1.100 build --locked --release -p driftless-sim
       - name: Play fresh seeds
         id: play
         run: |

@@ -39,7 +39,7 @@ impl Histogram {
     #[inline]
     pub(crate) fn note_many(&mut self, span: Span, count: u64) {
         let units = span.0.saturating_sub(1) / SHORTEST;
-        let bucket = (u64::BITS - units.leading_zeros()) as usize;
+        let bucket = units.bit_width() as usize;
         self.fill(bucket, count);
         self.sum += span.0 * count;
     }

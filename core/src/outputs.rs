@@ -363,7 +363,7 @@ impl Buffers {
         self.shared.remove(&id);
         self.filled.retain(|&filled| filled != id);
         let filled = self.numbered.get_mut(id as usize).filter(|buffer| !buffer.is_empty());
-        filled.map(core::mem::take).unwrap_or_default()
+        filled.map_or_default(core::mem::take)
     }
 
     /// Visits each buffer that has bytes, in the order they were first written to. The visitor may
@@ -391,7 +391,7 @@ impl Buffers {
             if buffer.capacity() > most {
                 buffer.clear();
                 let fits = spare.len() < SPARE && buffer.capacity() <= SPARE_BYTES;
-                spare.extend(Some(core::mem::take(buffer)).filter(|_| fits));
+                spare.extend(fits.then_some(core::mem::take(buffer)));
             }
         });
         self.spare = spare;

@@ -5,7 +5,7 @@
 #   docker build -f node/packaging/Dockerfile -t driftless:0.8.0 .
 #   docker run -p 6379:6379 -e DRIFTLESS_PASSWORD=... -v driftless:/data driftless:0.8.0
 
-FROM rust:1.95-alpine AS build
+FROM rust:1.100-alpine AS build
 # The allocator is written in C, and the profile-guided build needs llvm-profdata.
 RUN apk add --no-cache musl-dev && rustup component add llvm-tools
 WORKDIR /src

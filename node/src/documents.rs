@@ -142,7 +142,7 @@ mod tests {
             ("JSON.ARRPOP k $..a", "Unknown"),
             ("SET k 1", ""),
         ] {
-            let found = Effect::of(&words(line)).map(|it| format!("{it:?}")).unwrap_or_default();
+            let found = Effect::of(&words(line)).map_or_default(|it| format!("{it:?}"));
             assert_eq!(found.split('(').next(), Some(expected), "{line}");
         }
     }

@@ -371,7 +371,7 @@ impl PartitionChanges {
             let partitions = ranges(partitions);
             let text = change.text();
             let why = if let Change::Lost(why) = change { Some(why.shown()) } else { None };
-            let reason = why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+            let reason = why.as_ref().map_or_default(|why| format!(": {why}"));
             status.record_event(format!("{text}, partitions {partitions}{reason}"));
             if matches!(change, Change::StandsIn | Change::SweptEarly) {
                 tracing::warn!(engine, partitions, "{text}");

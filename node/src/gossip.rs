@@ -209,8 +209,8 @@ impl Gossip {
 
 /// What this node tells the others about itself. Each release skips unknown words.
 pub(crate) fn about(ports: DoorPorts, name: Option<&str>, host: Option<&str>) -> Vec<u8> {
-    let host = host.map(|host| format!(" host={host}")).unwrap_or_default();
-    let name = name.map(|name| format!(" name={name}")).unwrap_or_default();
+    let host = host.map_or_default(|host| format!(" host={host}"));
+    let name = name.map_or_default(|name| format!(" name={name}"));
     [ports.to_bytes(), format!(" level={}{name}{host}", Level::SPOKEN.0).into_bytes()].concat()
 }
 

@@ -86,7 +86,7 @@ pub fn say(text: &str) {
 /// Prints the last words of the process on the standard error, if it has any. Waits a moment for
 /// the lines that are not written yet. The log need not have started.
 pub fn finish(last_words: Option<&str>) {
-    let line = last_words.map(|text| format!("{text}\n")).unwrap_or_default();
+    let line = last_words.map_or_default(|text| format!("{text}\n"));
     if FILTER.get().is_none() {
         // There is no other place for this error.
         let _ = stderr().write_all(line.as_bytes());

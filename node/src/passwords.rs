@@ -15,8 +15,8 @@ use std::fmt;
 use std::sync::mpsc::{Receiver, SendError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use argon2::password_hash::{PasswordHash, PasswordHasher as _, PasswordVerifier as _, SaltString};
-use argon2::{Argon2, Params};
+use argon2::password_hash::phc::Salt;
+use argon2::{Argon2, Params, PasswordHash, PasswordHasher as _, PasswordVerifier as _};
 use data_encoding::HEXLOWER;
 use driftless_core::{Given, Secret, SecretOutcome, SecretWork};
 use ring::{digest, hmac};
@@ -224,13 +224,13 @@ pub(crate) fn digest_of(password: &str) -> String {
 pub(crate) fn hash(given: &str) -> Option<String> {
     let mut salt = [0; 16];
     getrandom::fill(&mut salt).ok()?;
-    hash_with(given, SaltString::encode_b64(&salt).ok()?.as_str())
+    hash_with(given, Salt::new(&salt).ok()?.to_salt_string().as_ref())
 }
 
 /// The hash with a salt, which is in Base64.
 pub(crate) fn hash_with(given: &str, salt: &str) -> Option<String> {
-    let salt = SaltString::from_b64(salt).ok()?;
-    let hash = Argon2::default().hash_password(given.as_bytes(), &salt).ok()?;
+    let salt = Salt::from_b64(salt).ok()?;
+    let hash = Argon2::default().hash_password_with_salt(given.as_bytes(), &salt).ok()?;
     Some(hash.to_string())
 }
 

@@ -222,7 +222,7 @@ fn one(seed: u64, changes: &Changes, prints: bool, view: &View) -> Result<ExitCo
     let (outcome, trace) = run_traced(options, view.trace(prints));
     view.print(&trace, prints);
     print_counts(seed, &outcome);
-    let with = planted::chosen().map(|name| format!(" --bug {name}")).unwrap_or_default();
+    let with = planted::chosen().map_or_default(|name| format!(" --bug {name}"));
     view.draw(&trace, &format!("run --seed {seed}{}{with}", changes.words()), &pairs(settings))?;
     let Some(finding) = outcome.failed else { return Ok(ExitCode::SUCCESS) };
     say!("VIOLATION {}: {}", finding.checker, finding.what);

@@ -9,19 +9,16 @@ use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ptr;
 
-use libmimalloc_sys::{mi_option_set, mi_option_t};
+use libmimalloc_sys::{mi_option_purge_delay, mi_option_set};
 use mimalloc::MiMalloc;
 
 #[global_allocator]
 static ALLOCATOR: Recycler = Recycler;
 
-/// How long mimalloc waits before it returns freed memory; -1 is for ever.
-const PURGE_DELAY: mi_option_t = 15;
-
 /// Never returns freed memory to the system, because the next seed needs it again.
 pub(super) fn keep_freed() {
     // SAFETY: any number is valid, and no other thread runs yet.
-    unsafe { mi_option_set(PURGE_DELAY, -1) };
+    unsafe { mi_option_set(mi_option_purge_delay, -1) };
 }
 
 /// The size and the alignment of the smallest block. Each further class is twice as large.

@@ -52,7 +52,7 @@ pub fn run_traced(options: Options, trace: Trace) -> (Outcome, Trace) {
         (world, caught)
     };
     let (mut world, caught) = play(options.clone(), trace);
-    let mut outcome = world.as_mut().map(report).unwrap_or_default();
+    let mut outcome = world.as_mut().map_or_default(report);
     if let Err(what) = caught {
         outcome.failed = Some(Finding { checker: ASSERTION.into(), what });
     }

@@ -36,8 +36,8 @@ pub fn tag_of(name: &[u8]) -> &[u8] {
 /// CRC-16/XMODEM: polynomial 0x1021, most significant bit first, initial value 0.
 pub(crate) fn crc16(bytes: &[u8]) -> u16 {
     let mut crc = 0_u16;
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
+    let (chunks, rest) = bytes.as_chunks::<8>();
+    for chunk in chunks {
         // Eight bytes at a time, each with the table for the number of bytes after it. The look-ups
         // are independent of each other.
         let [high, low] = crc.to_be_bytes();
@@ -50,7 +50,7 @@ pub(crate) fn crc16(bytes: &[u8]) -> u16 {
             ^ TABLES[1][usize::from(chunk[6])]
             ^ TABLES[0][usize::from(chunk[7])];
     }
-    for &byte in chunks.remainder() {
+    for &byte in rest {
         crc = step(crc, byte);
     }
     crc

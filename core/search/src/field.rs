@@ -95,7 +95,7 @@ impl Field {
     pub(crate) fn take(words: &mut Words<'_, '_>, is_on_json: bool) -> Result<Self, Error> {
         let identifier = words.value("SCHEMA")?;
         let name = if words.take("AS") { words.value("AS")? } else { identifier };
-        let kind = match words.next().map(keyword).unwrap_or_default().as_str() {
+        let kind = match words.next().map_or_default(keyword).as_str() {
             "TEXT" => Kind::Text { weight: 1.0 },
             "TAG" => Kind::Tag { separator: (!is_on_json).then_some(b',') },
             "NUMERIC" => Kind::Numeric,

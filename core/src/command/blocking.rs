@@ -199,7 +199,7 @@ fn parse_timeout(text: &[u8]) -> Result<Option<Span>, &'static str> {
     let millis = millis.and_then(|millis| u64::try_from(millis).ok());
     let millis =
         millis.filter(|&millis| millis <= MOST_MILLIS).ok_or("ERR timeout is out of range")?;
-    Ok(Some(Span::millis(millis)).filter(|_| millis > 0))
+    Ok((millis > 0).then_some(Span::millis(millis)))
 }
 
 /// A whole number such as `0x1F`. Redis reads timeouts with `strtold`, which accepts these.

@@ -109,7 +109,7 @@ pub(crate) fn largest_reply(
     }
     let mut sum = 0_usize;
     let mut written = 0_usize;
-    for command in Transaction::parse(args).map(|it| it.commands).unwrap_or_default() {
+    for command in Transaction::parse(args).map_or_default(|it| it.commands) {
         let spec = command.spec;
         let args = &command.args;
         if spec.only_answers() || spec.may_return_values(args) {

@@ -51,5 +51,5 @@ fn size_of_values(Queued { spec, keyspace, args }: &Queued<'_>, store: &Store) -
 
 /// The number of hexadecimal digits.
 fn magnitude(count: usize) -> u64 {
-    (usize::BITS - count.leading_zeros()).div_ceil(4).into()
+    count.bit_width().div_ceil(4).into()
 }

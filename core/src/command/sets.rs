@@ -195,7 +195,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let set = keys.items(name, Type::Set)?;
     keys.afford(set.map_or(0, Items::len).min(count.unwrap_or(1)))?;
     let chance = keys.chance();
-    let popped = set.map(|set| choose(set, count.unwrap_or(1), chance)).unwrap_or_default();
+    let popped = set.map_or_default(|set| choose(set, count.unwrap_or(1), chance));
     keys.budget.claim_each(|| popped.iter().map(Item::as_ref))?;
     match count {
         Some(_) => reply.set(popped.len()),

@@ -93,7 +93,7 @@ impl State {
         source: Source,
     ) {
         self.close(key, element, source);
-        let record = record.map(|record| record.bytes().to_vec()).unwrap_or_default();
+        let record = record.map_or_default(|record| record.bytes().to_vec());
         let extent =
             Extent::Key { name: key.name.to_vec(), element: element.map(<[u8]>::to_vec), record };
         let purge = Purge { keyspace: key.keyspace, doom, source, cursor: 0, extent };

@@ -276,13 +276,13 @@ impl Shelf {
 
     /// Replaces the tombstone of a keyspace.
     pub(super) fn set_floor(&mut self, keyspace: Keyspace, new: Option<Record<'_>>) {
-        let mut change = new.map(|new| Tally::of(new, self.secret)).unwrap_or_default();
+        let mut change = new.map_or_default(|new| Tally::of(new, self.secret));
         for old in self.cell(Cell::Keyspace(keyspace)) {
             change.subtract(Tally::of(old, self.secret));
         }
         let totals = &mut self.keyspaces[usize::from(keyspace.0)];
-        totals.add(0, change, new.map(|new| new.rank().time).unwrap_or_default());
-        totals.cell = new.map(|new| new.bytes().to_vec()).unwrap_or_default();
+        totals.add(0, change, new.map_or_default(|new| new.rank().time));
+        totals.cell = new.map_or_default(|new| new.bytes().to_vec());
     }
 
     /// The key or element that the sweep should look at first, if that is due before `time`.

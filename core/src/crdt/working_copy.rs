@@ -101,7 +101,7 @@ impl<'a> Head<'a> {
         let [latest, records, typed, tombstones, sum] = [(); 5].map(|()| reader.u64().ok());
         let tally = Tally { records: records?, typed: typed?, tombstones: tombstones?, sum: sum? };
         let kind = Type::numbered(first - 1).filter(|it| !it.is_of_module())?;
-        let kind = Some(kind).filter(|_| tally.typed > 0);
+        let kind = (tally.typed > 0).then_some(kind);
         let elements = Elements { tally, latest: Stamp(latest?), kind };
         Some(Self { own: Records(reader.rest()), elements, top: Some(Rank::from_bytes(top)) })
     }
@@ -148,7 +148,7 @@ impl<'a> Head<'a> {
     /// No record of the key is later, nor is its top.
     #[inline]
     pub(super) fn latest(self) -> Stamp {
-        let own = self.own.last().map(|record| record.rank().time).unwrap_or_default();
+        let own = self.own.last().map_or_default(|record| record.rank().time);
         own.max(self.elements.latest).max(self.top.unwrap_or_default().time)
     }
 

@@ -330,7 +330,7 @@ impl EventualPartition {
     /// The keys of the replica here, if it has all of them and they are intact.
     pub(crate) fn view(&self) -> Option<&Store> {
         let replica = self.replica.as_ref().filter(|it| it.standing().is_filled())?;
-        Some(replica.trusted()?.view()).filter(|_| !replica.standing().is_leaving())
+        (!replica.standing().is_leaving()).then_some(replica.trusted()?.view())
     }
 
     /// The keys of its replica for a scan that has begun, even if the replica is leaving by now.

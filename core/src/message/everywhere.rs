@@ -54,7 +54,7 @@ impl<'a> Update<'a> {
         let as_of = Index(reader.u64()?);
         let digest = reader.u128()?;
         let has_users = flag(reader.u8()?)?;
-        let users = Some(reader.bytes()?).filter(|_| has_users);
+        let users = has_users.then_some(reader.bytes()?);
         let users = UserList { as_of, term, digest, confirmed: false, users };
         Ok(Self { asks, answers, keeper, users, values: reader.bytes()?, heard: reader.bytes()? })
     }

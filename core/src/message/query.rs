@@ -469,7 +469,7 @@ fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
             let digest = reader.u128()?;
             let confirmed = flag(reader.u8()?)?;
             let has_users = flag(reader.u8()?)?;
-            let users = Some(reader.bytes()?).filter(|_| has_users);
+            let users = has_users.then_some(reader.bytes()?);
             Finding::Users(UserList { as_of, term, digest, confirmed, users })
         }
         3 => {

@@ -23,7 +23,7 @@ impl Keys {
         let Some(Locks { batch, .. }) = store.locks() else { return true };
         let choice = choose_decisions(ring, surveys);
         let decisions = choice.sources.first().and_then(|at| surveys[*at].1.decisions.as_ref());
-        let piece = decisions.map(|store| Piece::kept(store, id, batch)).unwrap_or_default();
+        let piece = decisions.map_or_default(|store| Piece::kept(store, id, batch));
         finish(store, &piece);
         !piece.is_empty() || choice.verdict == Verdict::Complete
     }

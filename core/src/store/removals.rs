@@ -88,7 +88,7 @@ impl Store {
         if !self.traces_removals() {
             return self.changes.last();
         }
-        let version = |key: Key<'_>| self.get(key).map(|value| value.version).unwrap_or_default();
+        let version = |key: Key<'_>| self.get(key).map_or_default(|value| value.version);
         witnesses(key).iter().map(|name| version(hidden(name))).fold(version(TRACING), Version::max)
     }
 

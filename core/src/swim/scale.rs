@@ -25,7 +25,7 @@ pub(crate) fn log10_milli(value: u64) -> u64 {
 
 /// The number of bits of a number: log2(value + 1), rounded up.
 pub(crate) fn bits(value: u64) -> u32 {
-    u64::BITS - value.leading_zeros()
+    value.bit_width()
 }
 
 #[cfg(test)]

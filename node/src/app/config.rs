@@ -61,7 +61,7 @@ pub(crate) fn list() {
 fn line(row: &Row) -> String {
     let Row { name, variable, help, .. } = row;
     let default = if row.default.is_empty() { "none" } else { &row.default };
-    let range = row.range.as_ref().map(span).unwrap_or_default();
+    let range = row.range.as_ref().map_or_default(span);
     format!("| `--{name}` | `{variable}` | {default} | {range} | {help} |")
 }
 

@@ -103,7 +103,7 @@ fn export(Export { directories, output, until }: &Export) -> Result<bool, Failur
         writer.remark(text).map_err(failed)?;
     }
     let keys = writer.finish().map_err(failed)?;
-    let time = until.map(|time| format!(", as of {}", calendar::show(time))).unwrap_or_default();
+    let time = until.map_or_default(|time| format!(", as of {}", calendar::show(time)));
     let has_left_out = until.is_some() && !sources.ring().eventual_keyspaces().is_empty();
     let kind = if has_left_out { " of the consensus keyspaces" } else { "" };
     eprintln!("{keys} keys{kind} are exported to {name}{time}: {gaps}");

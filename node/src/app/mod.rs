@@ -411,7 +411,6 @@ fn advise(ring: &RingSummary, flags: &Flags, interactive: bool) {
 fn set_up(settings: &Settings) -> Result<(), NodeError> {
     memory::set_up()?;
     log::start(settings.own.log, &settings.own.log_level)?;
-    memory::check_build();
     for warning in arguments::unknown_variables::<App>() {
         tracing::warn!("{warning}");
     }
@@ -444,7 +443,7 @@ fn allow_files() {
 
 fn name(settings: &Settings, last_node: u32) -> String {
     let node = settings.node.0;
-    let name = settings.own.node_id.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+    let name = settings.own.node_id.as_ref().map_or_default(|name| format!(" ({name})"));
     format!("driftless node {node} of {}{name}", last_node.max(node))
 }
 

@@ -138,7 +138,7 @@ impl Restore {
         if let Some(earlier) = goal.flush_before(time, nodes.flushes()) {
             eprintln!("An earlier flush is not undone by this. For its keys, pass {earlier}");
         }
-        let flushed = sources.undo().map(|it| it.keyspaces).unwrap_or_default();
+        let flushed = sources.undo().map_or_default(|it| it.keyspaces);
         let is_wanted = |it: &Keyspace| self.keyspace.is_none_or(|wanted| wanted == it.0);
         let lost: Vec<_> =
             flushed.iter().filter(is_wanted).filter(|it| nodes.is_eventual(it.0)).collect();

@@ -87,7 +87,7 @@ impl Client {
         say!("{WIDE}\nSERVER CONFIGURATION\n{WIDE}");
         for &at in &places {
             let server = self.pool.server(at);
-            let remark = server.obstacle.map(|it| format!(" ({it})")).unwrap_or_default();
+            let remark = server.obstacle.map_or_default(|it| format!(" ({it})"));
             say!("Server {}: {}{remark}", self.pool.number(at), server.address);
         }
         let Retries { count, delay, .. } = self.retries;

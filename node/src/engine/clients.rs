@@ -377,7 +377,7 @@ impl Clients {
     /// The address of a client; empty if it is gone.
     pub(super) fn peer(&self, id: u32) -> String {
         let connection = self.open.get(id as usize).and_then(|client| client.connection.as_ref());
-        connection.map(|connection| connection.addresses().0).unwrap_or_default()
+        connection.map_or_default(|connection| connection.addresses().0)
     }
 
     /// Passes everything that was read to the engine. Appends the clients to read again to `again`.

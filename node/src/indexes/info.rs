@@ -172,7 +172,9 @@ fn flat(field: &Answer) -> Result<Words, String> {
 
 fn members(map: &Answer) -> Vec<(&Answer, &Answer)> {
     match map {
-        Answer::Array(items) => items.chunks_exact(2).map(|pair| (&pair[0], &pair[1])).collect(),
+        Answer::Array(items) => {
+            items.as_chunks::<2>().0.iter().map(|pair| (&pair[0], &pair[1])).collect()
+        }
         Answer::Map(pairs) => pairs.iter().map(|(name, value)| (name, value)).collect(),
         _ => Vec::new(),
     }

@@ -166,7 +166,7 @@ impl Guard {
             return Ok(theirs);
         }
         let screen = self.screen.as_ref().filter(|_| !self.demands_cluster_secret());
-        let logins = screen.map(Screen::needs).unwrap_or_default();
+        let logins = screen.map_or_default(Screen::needs);
         let heard = proof::hear(stream, head, || login::salts(&logins)).await?;
         let heard = heard.ok_or_else(|| io::Error::other("it has only asked for salts"))?;
         let opened = {
@@ -436,7 +436,7 @@ mod tests {
         assert_eq!(new.sign_copies(AT, b"ping"), [signed.clone()]);
         assert_eq!(new.check_datagram(AT, &signed), Some(&b"ping"[..]));
         assert_eq!(new.sign_datagram(AT, b"ping"), signed, "it replies with the same secret");
-        assert!(new.sign_copies(AT, b"ping").is_empty());
+        assert_eq!(new.sign_copies(AT, b"ping"), [] as [Vec<u8>; 0]);
         assert_eq!(old.check_datagram(AT, b"ping"), None);
         signed[0] ^= 1;
         assert_eq!(old.check_datagram(AT, &signed), None);

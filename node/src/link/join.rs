@@ -169,7 +169,7 @@ impl Newcomer {
                 Some(stream) = streams.recv(), if handshakes.len() < MOST_HANDSHAKES => {
                     handshakes.push(timeout(2 * self.limit(), self.answer_one(&guard, stream)));
                 }
-                else => return std::future::pending().await,
+                else => std::future::pending::<()>().await,
             }
         }
     }

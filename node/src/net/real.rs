@@ -221,7 +221,11 @@ impl Datagrams {
     }
 
     /// Sends a datagram if the system takes it now. The protocol repeats lost ones.
-    #[expect(clippy::unused_async, reason = "sending takes time in a simulated network")]
+    #[expect(
+        clippy::unused_async,
+        clippy::unused_async_trait_impl,
+        reason = "sending takes time in a simulated network"
+    )]
     pub(crate) async fn send(&self, to: SocketAddr, bytes: &[u8]) {
         if let Some(socket) = &self.0 {
             let _ = socket.try_send_to(bytes, to);

@@ -142,7 +142,7 @@ impl Stream {
 
     /// Both as text, which is empty if the connection is broken.
     pub(crate) fn addresses(&self) -> (String, String) {
-        let text = |it: io::Result<SocketAddr>| it.map(|it| it.to_string()).unwrap_or_default();
+        let text = |it: io::Result<SocketAddr>| it.map_or_default(|it| it.to_string());
         let local = self.local_addr();
         if local.is_err()
             && let Some(path) = super::unix_path(self.socket())

@@ -397,7 +397,7 @@ impl<T: Value> Value for Option<T> {
     }
 
     fn show(&self) -> String {
-        self.as_ref().map(T::show).unwrap_or_default()
+        self.as_ref().map_or_default(T::show)
     }
 
     fn number(&self) -> Option<u64> {

@@ -29,7 +29,7 @@ impl NodeStatus {
 
     /// The host at which clients reach a member.
     pub(crate) fn host(&self, node: NodeId) -> String {
-        lock(&self.hosts).get(&node).map(|host| host.name.clone()).unwrap_or_default()
+        lock(&self.hosts).get(&node).map_or_default(|host| host.name.clone())
     }
 
     /// The names of the nodes that have one. If a name may mean another node too, it ends with the

@@ -6,7 +6,6 @@ use rustls::ClientConfig;
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring;
 use rustls::sign::SingleCertAndKey;
 
 use super::Pem;
@@ -63,7 +62,7 @@ fn public_roots() -> Result<Arc<RootCertStore>, NodeError> {
 }
 
 fn by_name(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, NodeError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = super::provider();
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider);
     verifier.build().map_err(|error| NodeError::setting("cacert", error.to_string()))
 }
@@ -72,7 +71,7 @@ fn configure(
     verifier: Arc<dyn ServerCertVerifier>,
     shown: Option<(&Pem, &Pem)>,
 ) -> Result<Arc<ClientConfig>, NodeError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = super::provider();
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .expect(VERSIONS)

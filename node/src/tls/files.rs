@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -70,7 +70,7 @@ pub(super) fn load(
     node_names: &[ServerName<'static>],
 ) -> Result<Configs, NodeError> {
     let Some(files) = &settings.files else { return Ok(Configs::default()) };
-    let provider = Arc::new(ring::default_provider());
+    let provider = super::provider();
     let cert = Pem::file(&files.cert);
     let key = Pem::file(&files.key);
     let own = own(("tls-cert", &cert), ("tls-key", &key), &provider)?;

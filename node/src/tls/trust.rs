@@ -7,9 +7,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -56,7 +54,7 @@ impl ServerCertVerifier for AnyVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider().signature_verification_algorithms.supported_schemes()
+        super::provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -74,7 +72,7 @@ pub(super) struct NodeVerifier {
 impl NodeVerifier {
     /// Accepts the servers of these authorities.
     pub(super) fn new(roots: Arc<RootCertStore>) -> Self {
-        let algorithms = ring::default_provider().signature_verification_algorithms;
+        let algorithms = super::provider().signature_verification_algorithms;
         Self { names: Vec::new(), roots, algorithms, accepts_authorities: false }
     }
 

@@ -9,7 +9,7 @@ fn check(bytes: &[u8], password: &str) -> String {
     fs::write(&path, bytes).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_driftless"));
     command.env_clear().env("DRIFTLESS_PASSWORD_FILE", &path);
-    command.envs(Some(("DRIFTLESS_PASSWORD", password)).filter(|_| !password.is_empty()));
+    command.envs((!password.is_empty()).then_some(("DRIFTLESS_PASSWORD", password)));
     let output = command.args(["--maxmemory=64mb", "--check"]).output().unwrap();
     fs::remove_file(path).unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()

@@ -275,5 +275,5 @@ fn looking_at_a_turn_costs_little() {
         "a turn that changed nothing: {idle:?}; one entry more: {:?}",
         begin.elapsed() / rounds
     );
-    assert!(fixture.checkers.violations().is_empty());
+    assert_eq!(fixture.checkers.violations(), []);
 }

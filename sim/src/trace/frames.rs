@@ -91,7 +91,7 @@ fn condense(description: &str) -> Summary {
             fields += &value_of(field, wrapper, word);
         }
     }
-    let of = partition.map(|it: PartitionId| format!(" p{}", it.0)).unwrap_or_default();
+    let of = partition.map_or_default(|it: PartitionId| format!(" p{}", it.0));
     Summary { partition, text: format!("{name}{of}{fields}") }
 }
 

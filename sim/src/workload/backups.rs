@@ -342,7 +342,7 @@ impl Backups {
 fn eventual_keyspaces(client: usize, clients: &Clients<'_>) -> KeyspaceSet {
     let (node, thread) = clients.connections.place_of(client);
     let engine = clients.machines.nodes[node].threads[thread].engine.as_ref();
-    engine.map(|it| it.ring().eventual_keyspaces()).unwrap_or_default()
+    engine.map_or_default(|it| it.ring().eventual_keyspaces())
 }
 
 fn number_in(text: &[u8]) -> u64 {

@@ -144,7 +144,7 @@ impl Workload for Observers {
                 let words = state.reads.pop_front().expect("it was sent");
                 let reply = match reply {
                     Value::Array(mut replies) if in_transaction => replies.next(),
-                    reply => Some(reply).filter(|_| !in_transaction),
+                    reply => (!in_transaction).then_some(reply),
                 };
                 if let Some(reply) = reply.filter(|it| !matches!(it, Value::Error(_))) {
                     let cache = observed.caches.get_mut(&client).expect("it tracks");

@@ -152,8 +152,8 @@ impl Site {
 
     /// The status of a node, and its error for a client.
     pub(super) fn answers(&self, at: usize) -> String {
-        let status = self.get(at, "/status").map(|it| it.body).unwrap_or_default();
-        let error = self.read(at).err().map(|error| error.to_string()).unwrap_or_default();
+        let status = self.get(at, "/status").map_or_default(|it| it.body);
+        let error = self.read(at).err().map_or_default(|error| error.to_string());
         format!("{}\n{error}", String::from_utf8_lossy(&status))
     }
 

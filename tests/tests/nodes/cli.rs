@@ -339,7 +339,7 @@ fn saved_streams_keep_their_groups_and_pending_entries() {
             let kept = (0..lines.len()).filter(|at| !is_time(*at) && !lines[*at].contains("-time"));
             kept.map(|at| lines[at].to_owned()).collect::<Vec<_>>()
         });
-        assert!(!answers[0].is_empty());
+        assert_ne!(answers[0], [] as [String; 0]);
         assert_eq!(answers[0], answers[1], "{command}");
     }
 }

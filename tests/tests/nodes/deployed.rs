@@ -63,7 +63,7 @@ fn compression_halves_the_bytes_of_json_and_is_each_nodes_choice() {
         (0..100_000_u32).flat_map(|it| xxh3_64(&it.to_le_bytes()).to_le_bytes()).collect();
     for value in [noise, vec![0; 2 << 20]] {
         client.set::<_, _, ()>("large", &value).unwrap();
-        assert!(client.get("large") == Ok(value));
+        assert_eq!(client.get("large"), Ok(value));
     }
     assert!((0..3).all(|at| !cluster.log(at).contains("cannot be dec")));
 }

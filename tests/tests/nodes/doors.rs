@@ -382,9 +382,11 @@ impl Recorder {
         while self.done.load(Ordering::Relaxed) < until {
             at += 1;
             let Ok(mut door) = Door::open(which, &places[at % places.len()]) else { continue };
-            while self.done.load(Ordering::Relaxed) < until
-                && self.ask(worker as u32, &mut door, &mut chance)
-            {}
+            while self.done.load(Ordering::Relaxed) < until {
+                if !self.ask(worker as u32, &mut door, &mut chance) {
+                    break;
+                }
+            }
         }
     }
 

@@ -258,7 +258,7 @@ fn a_gateway_serves_keys_and_changes_the_ring() {
     let mut cluster = Cluster::start(1, &[]);
     let gateway = cluster.join(&["--role", "gateway"]);
     let before = driftless_tests::ring::settled(&cluster, 0);
-    assert!(before.held(gateway).is_empty());
+    assert_eq!(before.held(gateway), [] as [u64; 0]);
     run(async {
         let channel = connect(&cluster, gateway).await;
         let arguments = vec![b"INCR".to_vec(), b"k".to_vec()];

@@ -316,5 +316,5 @@ impl Machine {
 
 /// Lua rounds the size of a constructor's array up to four significant bits, and `#` can show it.
 fn constructor_size(items: u32) -> usize {
-    items.next_multiple_of(1 << (u32::BITS - items.leading_zeros()).saturating_sub(4)) as usize
+    items.next_multiple_of(1 << items.bit_width().saturating_sub(4)) as usize
 }

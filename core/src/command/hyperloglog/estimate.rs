@@ -27,7 +27,7 @@ pub(super) fn estimate(ranks: &[u8]) -> i64 {
     let all = REGISTERS as f64;
     let count = |rank: usize| f64::from(counts[rank]);
     let highest = all * tau((all - count(RANK_MOST)) / all);
-    let middle = (1..RANK_MOST).rev().fold(highest, |sum, rank| (sum + count(rank)) * 0.5);
+    let middle = (1..RANK_MOST).rev().fold(highest, |sum, rank| f64::midpoint(sum, count(rank)));
     let alpha = 0.5 / core::f64::consts::LN_2;
     libm::round(alpha * all * all / (middle + all * sigma(count(0) / all))) as i64
 }

@@ -95,7 +95,9 @@ impl Sketch {
         if !self.is_dense() {
             return sparse::merge_into(&self.registers, ranks);
         }
-        for (four, triple) in ranks.chunks_exact_mut(4).zip(self.registers.as_chunks().0) {
+        for (four, triple) in
+            ranks.as_chunks_mut::<4>().0.iter_mut().zip(self.registers.as_chunks().0)
+        {
             four.iter_mut().zip(unpack(*triple)).for_each(|(rank, own)| *rank = own.max(*rank));
         }
         Ok(())

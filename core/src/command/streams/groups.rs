@@ -109,7 +109,7 @@ fn create<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     if args.len() > 8 {
         return wrong_options("XGROUP", args, reply);
     }
-    let head = stream.map(Stream::head).unwrap_or_default();
+    let head = stream.map_or_default(Stream::head);
     let id = if id == b"$" { head.last_id } else { ids::exact(id)? };
     if stream.is_some_and(|stream| stream.group(group).is_some()) {
         return Err("BUSYGROUP Consumer Group name already exists".into());

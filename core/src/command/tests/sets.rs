@@ -201,6 +201,6 @@ fn large_sets_behave_as_small_ones() {
     let repeated = elements(&leader.line("SRANDMEMBER two -300"));
     assert!(repeated.len() == 300 && repeated.iter().all(|number| left.contains(number)));
     let rest: BTreeSet<_> = elements(&leader.line("SPOP two 100")).into_iter().collect();
-    assert!(rest == left);
+    assert_eq!(rest, left);
     check_in(&mut leader, "EXISTS two -> :0");
 }

@@ -102,9 +102,9 @@ impl Partition {
 
     /// Counts what it holds for clients. The answers to forwarded writes take of `kept`.
     pub(in crate::engine) fn count_for_clients(&mut self, kept: &mut usize) -> Holding {
-        let mut held = self.replica.as_ref().map(Replica::holding).unwrap_or_default();
+        let mut held = self.replica.as_ref().map_or_default(Replica::holding);
         held.commands += self.outbox.memory();
-        held.add(self.eventual.as_ref().map(|it| it.holding()).unwrap_or_default());
+        held.add(self.eventual.as_ref().map_or_default(|it| it.holding()));
         if let Some(Replica { answers, .. }) = &mut self.replica {
             answers.shed(*kept);
             *kept = kept.saturating_sub(answers.bytes());

@@ -308,7 +308,7 @@ fn serve_query(
                 return true;
             }
             // A transaction may be acknowledged while its keys are only locked.
-            let locked = base.store.locks().map(|locks| locks.version).unwrap_or_default();
+            let locked = base.store.locks().map_or_default(|locks| locks.version);
             Finding::LastChange { asked, index: index_of(changes.last().max(locked)) }
         }
         Question::Elements { .. }

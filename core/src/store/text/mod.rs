@@ -425,7 +425,7 @@ mod tests {
                 }
             }
             blocks.check();
-            assert!(blocks.text() == Text::Whole(&model));
+            assert_eq!(blocks.text(), Text::Whole(&model));
             let from = chance.up_to(model.len() as u64) as usize;
             let to = model.len();
             let range: Vec<u8> = blocks.text().range(from, to).flatten().copied().collect();

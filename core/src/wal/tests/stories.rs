@@ -210,7 +210,7 @@ fn an_unreadable_snapshot_damages_its_partition_only_until_repaired() {
         bench.settle();
         assert!(bench.is_damaged(1) && !bench.is_damaged(2));
         assert_eq!(bench.recovered.partitions[&PartitionId(1)].snapshot, None);
-        assert!(bench.indexes(1).is_empty());
+        assert_eq!(bench.indexes(1), [] as [u64; 0]);
     }
     bench.snapshot(1, 10, 1, b"TEN", true);
     bench.wal.repaired(PartitionId(1));

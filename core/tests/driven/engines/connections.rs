@@ -126,7 +126,7 @@ fn a_client_that_reads_or_is_paused_is_not_silent() {
         assert_eq!(node.request(0, 1, "SET a 1"), Admission::Busy);
         node.run(1_000);
     }
-    assert!(node.threads[0].host.closed.is_empty());
+    assert_eq!(node.threads[0].host.closed, [] as [ClientId; 0]);
     node.run(3_000);
     assert!(node.threads[0].host.closed.contains(&ClientId(0)), "it has stopped reading");
 }

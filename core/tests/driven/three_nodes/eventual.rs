@@ -334,7 +334,7 @@ fn a_comparison_brings_a_long_string_with_its_ttl() {
     assert_eq!(ask(&mut three, 0, &format!("SET k {value} EX 900; MSET a 1 b 2")), "+OK +OK");
     three.start(2);
     three.run(5_000 * MS);
-    assert!(ask(&mut three, 2, "GET k; PERSIST k; DBSIZE") == format!("$300000 {value} :1 :3"));
+    assert_eq!(ask(&mut three, 2, "GET k; PERSIST k; DBSIZE"), format!("$300000 {value} :1 :3"));
 }
 
 /// Sends commands within one turn.

@@ -12,16 +12,17 @@ use std::time::Duration;
 use std::{io, thread};
 
 use driftless::usage;
-use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc};
+use libmimalloc_sys::{
+    mi_collect, mi_malloc, mi_option_page_max_reclaim, mi_option_purge_delay, mi_option_set,
+    mi_realloc,
+};
 use mimalloc::MiMalloc;
 
-/// How long mimalloc waits before it returns freed memory, in milliseconds.
-const PURGE_DELAY: mi_option_t = 15;
 /// How many partly used pages of one size a thread keeps. It fills these in turn, so values
 /// that move would never leave one empty. All other pages are filled in a fixed order.
-const PAGE_MAX_RECLAIM: mi_option_t = 41;
 const KEPT_PAGES: c_long = 8;
-/// Longer than the thread of [`return_freed`] ever pauses.
+/// How long mimalloc keeps freed memory, in milliseconds: longer than the thread of
+/// [`return_freed`] ever pauses.
 const HOUR: c_long = 3_600_000;
 /// The pause of that thread.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -77,8 +78,8 @@ pub(super) unsafe fn dealloc(block: *mut u8, layout: Layout) {
 pub(super) fn return_freed() -> io::Result<()> {
     // SAFETY: any number is valid, and no other thread runs.
     unsafe {
-        mi_option_set(PURGE_DELAY, HOUR);
-        mi_option_set(PAGE_MAX_RECLAIM, KEPT_PAGES);
+        mi_option_set(mi_option_purge_delay, HOUR);
+        mi_option_set(mi_option_page_max_reclaim, KEPT_PAGES);
     }
     if let Some(limit) = usage::memory_limit() {
         LARGE.store(usize::try_from(limit / LARGE_PART).unwrap_or(usize::MAX), Relaxed);

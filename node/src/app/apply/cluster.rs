@@ -48,7 +48,7 @@ pub(super) fn survey(dialer: &Dialer, plan: &Plan, facts: &mut Facts) {
 /// The values of a password that the file, the records and the machines have.
 pub(super) fn known_values(plan: &Plan, facts: &Facts, kind: Kind<'_>) -> BTreeSet<String> {
     let mut values: BTreeSet<_> = plan.secrets.valid(kind).map(str::to_owned).collect();
-    values.extend(facts.record().map(|it| it.values_of(kind)).unwrap_or_default());
+    values.extend(facts.record().map_or_default(|it| it.values_of(kind)));
     for machine in &facts.machines {
         let variables = machine.variables();
         values.extend(kind.setting().and_then(|it| setting_in(&variables, it)).map(str::to_owned));
@@ -68,7 +68,7 @@ fn survey_node(
         for password in passwords {
             let Some(connection) = dialer.log_in(host, user, password)? else { continue };
             process.logins.insert(((*user).to_owned(), password.clone()));
-            operator = operator.or(Some(connection).filter(|_| *user == "default"));
+            operator = operator.or((*user == "default").then_some(connection));
         }
     }
     let Some(mut connection) = operator else { return Ok(None) };

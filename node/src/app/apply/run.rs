@@ -315,7 +315,7 @@ impl<'a> Runner<'a> {
                 return Ok(());
             }
             let moves = status["moves"].as_array().map_or(0, Vec::len);
-            let note = status["notes"][0].as_str().map(|it| format!("; {it}")).unwrap_or_default();
+            let note = status["notes"][0].as_str().map_or_default(|it| format!("; {it}"));
             Err(Pending::Waits(format!("partitions that are moving: {moves}{note}")))
         })
     }

@@ -205,7 +205,7 @@ pub(super) fn survey(shell: &mut Shell, chosen: &Variables) -> Result<Machine, S
         let pairs = variables.split('\0').filter_map(|pair| pair.split_once('='));
         Process {
             variables: pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-            program: said.take("running").map(digest_in).unwrap_or_default(),
+            program: said.take("running").map_or_default(digest_in),
             is_outdated: said.take("outdated").is_some(),
             health: match (said.take("caught-up"), said.take("ready")) {
                 (Some(_), _) => Health::CaughtUp,

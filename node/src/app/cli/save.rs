@@ -301,7 +301,8 @@ impl Entry {
     fn payload(&self) -> io::Result<Vec<u8>> {
         let count = self.elements.len();
         let all = self.elements.iter().map(Vec::as_slice);
-        let pairs = || self.elements.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]));
+        let pairs =
+            || self.elements.as_chunks::<2>().0.iter().map(|pair| (&pair[0][..], &pair[1][..]));
         let mut payload = Vec::new();
         let out = &mut payload;
         let kind = match self.shape {

@@ -81,7 +81,7 @@ impl Writes {
 
     /// The same for the writer that stayed in one partition.
     pub(super) fn gap_near(&self, from: Instant) -> Duration {
-        self.0.first().map(|writer| writer.longest_gap(from)).unwrap_or_default()
+        self.0.first().map_or_default(|writer| writer.longest_gap(from))
     }
 }
 

@@ -119,9 +119,9 @@ fn note_weaknesses(plan: &Plan) {
 
 /// `program`: the file that the machines need too.
 fn print_installation(root: &Path, nodes: &[Node], program: Option<&Path>) {
-    let copied = program.map(|it| format!(" {}", shell_word(it))).unwrap_or_default();
+    let copied = program.map_or_default(|it| format!(" {}", shell_word(it)));
     let name = program.and_then(Path::file_name);
-    let argument = name.map(|it| format!(" ./{}", shell_word(it.as_ref()))).unwrap_or_default();
+    let argument = name.map_or_default(|it| format!(" ./{}", shell_word(it.as_ref())));
     for Node { host, .. } in nodes {
         let folder = host.folder();
         let target = quoted(&format!("{}:", bracketed(host.name())));

@@ -146,7 +146,7 @@ impl Identity {
 
     /// It must serve a client, and a server of each name, for `margin` more. Nodes are both.
     fn check(&self, trusted: &str, names: &[String], margin: Duration) -> Result<(), String> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = driftless::tls::provider();
         let chain: Vec<_> = certificates(&self.chain).collect();
         let (own, others) = chain.split_first().ok_or("is not PEM")?;
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes());

@@ -132,7 +132,7 @@ fn network(file: &mut File, plan: &Plan, node: &Node) {
     let ports = plan.ports();
     file.explain("All nodes have the same ports.");
     file.set("bind", &bind(plan, node));
-    let address = host.address().map(|it| it.to_string()).unwrap_or_default();
+    let address = host.address().map_or_default(|it| it.to_string());
     file.set("advertise", &address);
     if host.name() != address {
         file.set("advertise-name", &host.name());

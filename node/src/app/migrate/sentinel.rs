@@ -95,7 +95,7 @@ pub(super) fn fields(reply: Answer) -> Info {
         Answer::Integer(number) => Some(number.to_string()),
         _ => None,
     };
-    items.chunks_exact(2).filter_map(|pair| text(&pair[0]).zip(text(&pair[1]))).collect()
+    items.as_chunks::<2>().0.iter().filter_map(|pair| text(&pair[0]).zip(text(&pair[1]))).collect()
 }
 
 fn texts(reply: Answer) -> Vec<String> {

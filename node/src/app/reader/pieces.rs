@@ -173,8 +173,10 @@ impl<'a> PagedRead<'a> {
         let mut all = Packed::<3>::default();
         self.scan("HSCAN", |pieces, words| {
             let names: Vec<_> = words.iter().step_by(2).map(Vec::as_slice).collect();
-            for (pair, expires_at) in words.chunks_exact(2).zip(pieces.expiry_times(&names)?) {
-                let time = expires_at.map(|at| at.to_string().into_bytes()).unwrap_or_default();
+            for (pair, expires_at) in
+                words.as_chunks::<2>().0.iter().zip(pieces.expiry_times(&names)?)
+            {
+                let time = expires_at.map_or_default(|at| at.to_string().into_bytes());
                 all.push(&[&pair[0], &pair[1], &time]);
             }
             unchanged(all.len() <= length.saturating_mul(REPEATS))

@@ -116,7 +116,9 @@ impl<'a> Fields<'a> {
     fn find(self, name: &str) -> Option<&'a Answer> {
         let is_name = |it: &Answer| matches!(it, Answer::Bulk(text) if text == name.as_bytes());
         match self.0 {
-            Answer::Array(all) => all.chunks_exact(2).find(|it| is_name(&it[0])).map(|it| &it[1]),
+            Answer::Array(all) => {
+                all.as_chunks::<2>().0.iter().find(|it| is_name(&it[0])).map(|it| &it[1])
+            }
             Answer::Map(pairs) => pairs.iter().find(|it| is_name(&it.0)).map(|it| &it.1),
             _ => None,
         }

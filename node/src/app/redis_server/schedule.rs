@@ -52,7 +52,7 @@ impl Schedule {
         let rules = if self.rules.is_empty() { USUAL_RULES } else { &self.rules };
         let numbers: Vec<u64> = rules.split(' ').flat_map(str::parse).collect();
         let changes = if self.is_behind { u64::MAX } else { changes };
-        numbers.chunks_exact(2).any(|rule| seconds >= rule[0] && changes >= rule[1])
+        numbers.as_chunks::<2>().0.iter().any(|rule| seconds >= rule[0] && changes >= rule[1])
     }
 
     /// `None` if the line leaves that to the rules.

@@ -50,7 +50,7 @@ impl<'a> Goal<'a> {
                 && !only(keyspace_of(it)).among(self.keyspaces).is_empty()
         };
         let earlier = all.iter().rfind(is_apart)?;
-        let keyspace = keyspace_of(earlier).map(|it| format!(" -n {it}")).unwrap_or_default();
+        let keyspace = keyspace_of(earlier).map_or_default(|it| format!(" -n {it}"));
         Some(format!("--until {}{keyspace}", show(WallTime(earlier.at_ms))))
     }
 

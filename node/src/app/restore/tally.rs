@@ -67,7 +67,7 @@ impl Tally {
         let shown = |most: usize| {
             let (name, rest) = key.name.split_at(key.name.len().min(most));
             let more = if rest.is_empty() { "" } else { "..." };
-            let why = error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+            let why = error.as_ref().map_or_default(|error| format!(" ({error})"));
             format!("{}/\"{}{more}\"{why}", key.keyspace, name.escape_ascii())
         };
         let (count, examples) = self.fates.entry(*fate).or_default();

@@ -142,7 +142,7 @@ impl Request {
         check_fits(&words).map_err(|_| {
             format!("{name} needs a Redis connection: use `driftless cli` without --servers")
         })?;
-        let key = spec.keys_in(&args).next().map(|(at, _)| words[at]).unwrap_or_default();
+        let key = spec.keys_in(&args).next().map_or_default(|(at, _)| words[at]);
         let arguments: Vec<_> = words[1..].iter().map(|word| bytes_to_json(word)).collect();
         Ok(Self {
             json: json!({"command": name, "args": arguments}),

@@ -138,7 +138,7 @@ impl Input {
             }
             let words = split(text.as_bytes()).unwrap_or_default();
             let value = |name: &[u8]| {
-                let pair = words.chunks_exact(2).find(|pair| pair[0] == name)?;
+                let pair = words.as_chunks::<2>().0.iter().find(|pair| pair[0] == name)?;
                 str::from_utf8(&pair[1]).ok()
             };
             let name = value(b"file").filter(|name| !name.contains('/'));

@@ -89,7 +89,7 @@ impl Reports {
             None if feed?.from_log_files > 0 => "lags".to_owned(),
             None => return None,
         };
-        let progress = feed.map(|it| format!(" ({})", progress(&it))).unwrap_or_default();
+        let progress = feed.map_or_default(|it| format!(" ({})", progress(&it)));
         Some(format!("node {id} {reason}{progress}: stop no other node yet"))
     }
 

@@ -77,7 +77,7 @@ fn keyspace_of(flush: &FlushFacts) -> Option<Keyspace> {
 }
 
 fn until(at_ms: u64, keyspace: Option<Keyspace>) -> String {
-    let keyspace = keyspace.map(|it| format!(" -n {}", it.0)).unwrap_or_default();
+    let keyspace = keyspace.map_or_default(|it| format!(" -n {}", it.0));
     format!("--until {}{keyspace}", calendar::show(WallTime(at_ms)))
 }
 

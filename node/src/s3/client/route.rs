@@ -50,7 +50,12 @@ impl Routes {
         let exempt = exempt.unwrap_or_default();
         // The matcher applies `*` only to names, and not to IP addresses.
         let proxies = (exempt != "*").then(|| {
-            Matcher::builder().http(checked(http)).https(checked(https)).no(exempt).build().into()
+            Matcher::builder()
+                .http(checked(http))
+                .https(checked(https))
+                .no(exempt)
+                .build_lossy()
+                .into()
         });
         Self { proxies, tls: Arc::default() }
     }
@@ -208,11 +213,11 @@ fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {
-        let why = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+        let why = found.errors.first().map_or_default(|error| format!(" ({error})"));
         let problem = format!("no certificate authority is known{why}: check AWS_CA_BUNDLE");
         return Err(Failure::new(problem));
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crate::tls::provider();
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports them");

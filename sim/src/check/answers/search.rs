@@ -196,7 +196,7 @@ impl<'a> Search<'a> {
             self.lift(call);
             self.configuration = configuration;
             // An operation that changes nothing may have been taken early.
-            let changed = Some(operation).filter(|_| after != state);
+            let changed = (after != state).then_some(operation);
             let place = place.max(changed.and_then(|operation| self.places[operation]));
             self.go_on(call, after, open, place);
         }

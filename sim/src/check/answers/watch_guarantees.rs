@@ -177,7 +177,7 @@ fn show(change: &Change<'_>) -> String {
     let Change { kind, version, key, value, expires_at, .. } = change;
     let key = show_bytes(key.name);
     let value = value.map_or("nil".into(), show_bytes);
-    let until = expires_at.map(|at| format!(" until {}", at.0)).unwrap_or_default();
+    let until = expires_at.map_or_default(|at| format!(" until {}", at.0));
     format!("`{kind:?} of {key} to {value}{until}` in version {}", version.0)
 }
 

@@ -55,7 +55,7 @@ mod tests {
         checker.believes(NodeId(1), NodeId(2), Liveness::Suspect, &mut found);
         checker.all_is_well();
         checker.believes(NodeId(1), NodeId(2), Liveness::Alive, &mut found);
-        assert!(found.list().is_empty());
+        assert_eq!(found.list(), []);
         checker.believes(NodeId(1), NodeId(2), Liveness::Suspect, &mut found);
         assert_eq!(found.list()[0].checker, NAME);
     }

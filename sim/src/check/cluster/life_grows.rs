@@ -91,7 +91,7 @@ mod tests {
             }
         }
         checker.started(NodeId(2), EngineId(0), Life(1), false, &mut found);
-        assert!(found.list().is_empty());
+        assert_eq!(found.list(), []);
         checker.started(NodeId(1), EngineId(0), Life(5), false, &mut found);
         assert_eq!(found.list()[0].checker, NAME);
     }

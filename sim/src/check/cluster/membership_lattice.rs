@@ -104,7 +104,7 @@ mod tests {
         checker.believes(NodeId(1), NodeId(2), (5, Liveness::Dead), 3, &mut found);
         checker.started(NodeId(1));
         checker.believes(NodeId(1), NodeId(2), (4, Liveness::Alive), 3, &mut found);
-        assert!(found.list().is_empty());
+        assert_eq!(found.list(), []);
     }
 
     #[test]

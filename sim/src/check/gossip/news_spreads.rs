@@ -37,7 +37,7 @@ impl News {
 
     fn check_gossip(&mut self, step: &Step<'_>) -> Result<(), String> {
         self.0.retain(|node, _| step.after.contains_key(node));
-        let bits = usize::BITS - step.after.len().leading_zeros();
+        let bits = step.after.len().bit_width();
         let most = step.turn.timing.retransmit_factor * bits;
         for (&node, entry) in step.after {
             // Another accuser is news too.

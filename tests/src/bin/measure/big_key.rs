@@ -124,7 +124,7 @@ fn turn(log: &str, read: &mut usize) -> Duration {
         time.parse().ok()
     });
     *read = log.len();
-    turns.max().map(Duration::from_micros).unwrap_or_default()
+    turns.max().map_or_default(Duration::from_micros)
 }
 
 /// Replaces a node by an empty one, and waits until it has this many bytes.

@@ -146,9 +146,9 @@ pub(crate) fn run(arguments: &PowerCuts) -> Result<(), Failure> {
                 told.values().map(Vec::len).sum::<usize>().to_string(),
                 lost.count.to_string(),
                 format!("{} ms", lost.oldest.as_millis()),
-                keeps
-                    .map(|age| goal(format!("{} ms", age.as_millis()), lost.oldest <= age))
-                    .unwrap_or_default(),
+                keeps.map_or_default(|age| {
+                    goal(format!("{} ms", age.as_millis()), lost.oldest <= age)
+                }),
                 format!("{} ms", back.as_millis()),
                 found.len().to_string(),
             ]);

@@ -12,7 +12,7 @@ const NEW: &[&str] = &["--password", "new"];
 
 /// Runs a command at the first node.
 fn run(cluster: &Cluster, password: Option<&str>, command: &str) {
-    let login = password.map(|password| format!(":{password}@")).unwrap_or_default();
+    let login = password.map_or_default(|password| format!(":{password}@"));
     write(cluster, 0, password);
     let mut admin = connect(&format!("redis://{login}{}/", cluster.address(0))).unwrap();
     let words: Vec<_> = command.split(' ').collect();

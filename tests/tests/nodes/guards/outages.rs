@@ -84,7 +84,7 @@ fn the_error_of_a_script_promises_nothing_about_its_writes() {
         let kind = [("content-type", "application/json")];
         let body = serde_json::json!([name, text, 1, "k"]).to_string();
         let answer = request(cluster.http_address(0), "POST", "/command", &kind, body.as_bytes());
-        answer.header("driftless-outcome").map(str::to_owned).unwrap_or_default()
+        answer.header("driftless-outcome").map_or_default(str::to_owned)
     };
     let text = "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN later')";
     assert_eq!(outcome("EVAL", text), "unknown");

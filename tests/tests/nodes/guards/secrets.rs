@@ -28,7 +28,7 @@ fn restart(cluster: &mut Cluster, at: usize, peers: &[usize], flags: &[&str]) {
 
 /// Waits until a write succeeds. Of two nodes, it needs both.
 pub(super) fn write(cluster: &Cluster, at: usize, password: Option<&str>) {
-    let login = password.map(|password| format!(":{password}@")).unwrap_or_default();
+    let login = password.map_or_default(|password| format!(":{password}@"));
     let url = format!("redis://{login}{}/", cluster.address(at));
     until("a write succeeds", || connect(&url).ok()?.set::<_, _, ()>("key", 1).ok());
 }

@@ -87,7 +87,7 @@ fn output_and_exit_codes_are_those_of_redis_cli() {
     let is_result = |line: &&str| ["out ", "err ", "exit "].iter().any(|it| line.starts_with(it));
     let mut played = String::new();
     for line in recorded.lines().filter(|line| !is_result(line)) {
-        let result = line.strip_prefix("$ ").map(|line| shell.run(line)).unwrap_or_default();
+        let result = line.strip_prefix("$ ").map_or_default(|line| shell.run(line));
         played.extend([line, "\n", &result]);
         assert!(real.is_some() || recorded.starts_with(&played), "{line}\n{result}");
     }

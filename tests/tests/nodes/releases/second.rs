@@ -46,7 +46,7 @@ fn revised_commands_replay_by_their_earlier_rules() {
     assert_eq!(ask("LRANGE", &["errors", "0", "-1"]), ERRORS);
     assert_eq!(ask("MGET", &["loaded"]), ["50064953 4.45e-06"]);
     assert_eq!(ask("ACL", &["USERS"]), ["default"]);
-    assert!(ask("FUNCTION", &["LIST", "LIBRARYNAME", "quoted"]).is_empty());
+    assert_eq!(ask("FUNCTION", &["LIST", "LIBRARYNAME", "quoted"]), [] as [String; 0]);
 }
 
 #[test]

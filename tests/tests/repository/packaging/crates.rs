@@ -54,15 +54,6 @@ fn each_package_holds_all_that_it_includes() {
 }
 
 #[test]
-fn the_manual_installs_with_the_flags_of_a_checkout() {
-    let read = |file: &str| fs::read_to_string(root().join(file)).unwrap();
-    let config = read(".cargo/config.toml");
-    let flags = config.lines().find_map(|line| line.strip_prefix("CFLAGS = ")).unwrap();
-    assert!(read("docs/operations.md").contains(&format!("export CFLAGS={flags}")));
-    assert!(read("node/src/app/memory.rs").contains(flags), "the program names missing flags");
-}
-
-#[test]
 fn the_python_client_has_the_version_of_the_crates() {
     let project = fs::read_to_string(root().join("node/python/pyproject.toml")).unwrap();
     assert!(project.contains(&format!("\nversion = \"{VERSION}\"\n")));

@@ -83,7 +83,7 @@ impl Settings {
 
     /// A module from `cjson.new` has settings of its own.
     fn home(call: &mut Call<'_>) -> Value {
-        call.bound().map(|state| state[0]).unwrap_or_default().or(call.state.json_settings)
+        call.bound().map_or_default(|state| state[0]).or(call.state.json_settings)
     }
 
     fn get(self, setting: Setting, heap: &Heap) -> i64 {

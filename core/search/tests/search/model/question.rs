@@ -44,7 +44,7 @@ impl Question {
         let dialect = if needs_dialect || self.is_descending { 2 } else { 1 };
         let text = filter + &knn.unwrap_or_default();
         let direction = if self.is_descending { "DESC" } else { "ASC" };
-        let order = self.sort_by.map(|it| format!("SORTBY {it} {direction}")).unwrap_or_default();
+        let order = self.sort_by.map_or_default(|it| format!("SORTBY {it} {direction}"));
         let scores = if self.has_scores { "WITHSCORES" } else { "" };
         let Self { offset, limit, .. } = self;
         let options =

@@ -175,7 +175,7 @@ impl Values {
     }
 
     fn version_of(&self, name: &Name) -> Version {
-        self.registers.get(name).map(|(version, _)| *version).unwrap_or_default()
+        self.registers.get(name).map_or_default(|(version, _)| *version)
     }
 
     fn put(&mut self, name: Name, (version, proviso): (Version, Proviso), value: Value) {

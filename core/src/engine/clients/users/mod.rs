@@ -335,9 +335,8 @@ impl Users {
         }
         self.ask_at = now.plus(LOST_AFTER);
         // Without a digest only the leader answers.
-        let question = Question::Users {
-            known: Some(self.digest).filter(|_| self.follows(keeper) && !awaited),
-        };
+        let question =
+            Question::Users { known: (self.follows(keeper) && !awaited).then_some(self.digest) };
         let engine = context.config.engine;
         let life = context.life;
         partitions.ask(&Query { partition: keeper, engine, life, question }, context);

@@ -105,7 +105,7 @@ impl Needs {
         Ok(Self {
             target,
             installation,
-            tunings: machine.ready().map(|it| tunings(it, &variables)).unwrap_or_default(),
+            tunings: machine.ready().map_or_default(|it| tunings(it, &variables)),
             start,
             has_backups,
             backup: has_backups && (has_new_place || lacks_backup),

@@ -166,7 +166,7 @@ fn keep_nodes_together(amended: &mut Amended, facts: &Facts) -> Result<(), Strin
 
 /// The secrets that must stop working.
 pub(super) fn revoking(secrets: &Secrets, facts: &Facts) -> Vec<Revoked> {
-    let mut revoking = facts.record().map(|it| it.revoking.clone()).unwrap_or_default();
+    let mut revoking = facts.record().map_or_default(|it| it.revoking.clone());
     let mut add = |kind: Kind<'_>, value: &str| {
         if !revoking.iter().any(|it| it.key == kind.key() && it.value == value) {
             revoking.push(Revoked { key: kind.key(), value: value.to_owned(), is_closed: false });
@@ -189,7 +189,7 @@ pub(super) fn revoking(secrets: &Secrets, facts: &Facts) -> Vec<Revoked> {
 
 /// The users whose rights are new in the file, or have changed there.
 pub(super) fn defined_users(plan: &Plan, facts: &Facts) -> Vec<Step> {
-    let applied = facts.record().and_then(Record::plan).map(|it| it.users).unwrap_or_default();
+    let applied = facts.record().and_then(Record::plan).map_or_default(|it| it.users);
     let changed = plan.application_users().filter(|it| plan.users.get(*it) != applied.get(*it));
     changed.map(|it| Step::DefineUser(it.to_owned())).collect()
 }

@@ -151,7 +151,7 @@ impl Built {
 
 pub(crate) fn saves_memory(part: &[u8]) -> bool {
     let used = |block: &[u8]| block.chunks(8).filter(|word| !is_zero(word)).count();
-    part.chunks_exact(BLOCK_BYTES).any(|block| used(block) <= BLOCK_BYTES / 64)
+    part.as_chunks::<BLOCK_BYTES>().0.iter().any(|block| used(block) <= BLOCK_BYTES / 64)
 }
 
 fn is_zero(bytes: &[u8]) -> bool {

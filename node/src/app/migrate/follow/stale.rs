@@ -130,7 +130,7 @@ impl Stale {
             Ok(()) => PAUSE.max(begun.elapsed()),
             Err(error) if is_transient(&error) => RETRY,
             Err(error) => {
-                let key = self.waiting.front().map(|(_, name)| shown(name)).unwrap_or_default();
+                let key = self.waiting.front().map_or_default(|(_, name)| shown(name));
                 return Err(shard.blame(&io::Error::other(format!(
                     "a write of the document \"{key}\" may have another effect in Driftless, and \
                      copying it fails: {error}. The user of the source needs {RIGHTS}"

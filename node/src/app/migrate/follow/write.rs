@@ -227,7 +227,7 @@ pub(super) fn shown(word: &[u8]) -> String {
 
 /// The error for a command that the target cannot apply.
 pub(super) fn cannot_apply<W: AsRef<[u8]>>(words: &[W], why: &str) -> io::Error {
-    let shown = |at: usize| shown(words.get(at).map(AsRef::as_ref).unwrap_or_default());
+    let shown = |at: usize| shown(words.get(at).map_or_default(AsRef::as_ref));
     io::Error::other(format!("cannot apply {} \"{}\": {why}", shown(0).to_uppercase(), shown(1)))
 }
 

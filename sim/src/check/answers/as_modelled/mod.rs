@@ -345,8 +345,7 @@ impl AsModelled {
         session.joins_texts = if reader.in_cluster_mode { Some(false) } else { has_level };
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
-            let got =
-                decode(answer).ok().flatten().map(|(got, _)| fits::show(&got)).unwrap_or_default();
+            let got = decode(answer).ok().flatten().map_or_default(|(got, _)| fits::show(&got));
             let who = format!("client {client} (user `{}`)", user.escape_ascii());
             (NAME, format!("{who} got `{got}` for {shown}, but should get {right}"))
         };

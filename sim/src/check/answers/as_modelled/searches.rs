@@ -351,7 +351,7 @@ impl Page {
         let (total, rest) = all.split_first()?;
         let mut hits = Vec::new();
         for hit in rest.chunks(1 + usize::from(query.has_contents)) {
-            let fields = hit.get(1).map(elements).unwrap_or_default();
+            let fields = hit.get(1).map_or_default(elements);
             let pair = |pair: &[Value<'_>]| bytes_of(&pair[0]).zip(bytes_of(pair.get(1)?));
             let contents: Contents = fields.chunks(2).map(pair).collect::<Option<_>>()?;
             (2 * contents.len() == fields.len()).then_some(())?;

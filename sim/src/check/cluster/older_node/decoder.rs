@@ -318,7 +318,7 @@ mod tests {
             let mut batch = vec![0];
             put_bytes(&mut batch, operation);
             let read = Decoder::new(NodeId(1), level).whole(formats::OPERATIONS, &batch);
-            assert_eq!(read.err().map(|it| it.0).unwrap_or_default(), expected);
+            assert_eq!(read.err().map_or_default(|it| it.0), expected);
         };
         check(12, &[33], "");
         check(11, &[33], "operation 33 needs level 12");

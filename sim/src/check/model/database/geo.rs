@@ -68,7 +68,7 @@ impl Point {
         let letter = |at: u64| {
             b"0123456789bcdefghjkmnpqrstuvwxyz"[(self.hash(90.0) >> (47 - 5 * at) & 31) as usize]
         };
-        (0..10).map(letter).chain([b'0']).collect()
+        (0..10).map(letter).chain(*b"0").collect()
     }
 
     fn answer(self) -> Answer {

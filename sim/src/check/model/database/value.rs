@@ -205,8 +205,7 @@ impl Value {
 impl fmt::Display for Item {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = |bytes: &Bytes| format!("\"{}\"", bytes.escape_ascii());
-        let until =
-            |deadline: Option<i64>| deadline.map(|at| format!(" until {at}")).unwrap_or_default();
+        let until = |deadline: Option<i64>| deadline.map_or_default(|at| format!(" until {at}"));
         let elements = match &self.value {
             Value::String(bytes) => vec![text(bytes)],
             Value::List(list) => list.iter().map(text).collect(),

@@ -136,7 +136,7 @@ impl Report {
     /// A client must not notice planned changes.
     fn undisturbed(&mut self, name: &str, counted: &Counted) {
         let Counted { answered, errors, wrong, longest } = counted;
-        let first = errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+        let first = errors.first().map_or_default(|error| format!(" ({error})"));
         let result =
             format!("{name}: {answered} INCRs, {} errors{first}, {wrong} wrong", errors.len());
         self.check(errors.is_empty() && *wrong == 0, result);

@@ -112,7 +112,7 @@ impl Nodes {
     pub(crate) fn join(&mut self, flags: &str) -> Result<usize, Failure> {
         let at = self.reserve()?;
         let peer = self.advertised(self.running()[0]);
-        let zone = self.zone(at).map(|zone| format!("--zone {zone}")).unwrap_or_default();
+        let zone = self.zone(at).map_or_default(|zone| format!("--zone {zone}"));
         self.set_flags(at, &format!("--peers {peer} {zone} {flags}"));
         self.start(&[at]);
         Ok(at)
@@ -308,7 +308,7 @@ impl Nodes {
         let all = (0..count).map(|_| self.reserve()).collect::<Result<Vec<_>, _>>()?;
         let peers: Vec<_> = all.iter().map(|at| self.advertised(*at).to_string()).collect();
         let zones: Option<Vec<_>> = all.iter().map(|at| self.zone(*at)).collect();
-        let zones = zones.map(|zones| format!("--zones {}", zones.join(","))).unwrap_or_default();
+        let zones = zones.map_or_default(|zones| format!("--zones {}", zones.join(",")));
         let flags = format!("--total-nodes {count} --peers {} {zones}", peers.join(","));
         for &at in &all {
             self.set_flags(at, &format!("--node-num {} {flags} {}", at + 1, self.launch.flags));

@@ -39,8 +39,11 @@ fn a_proxy_carries_backups_with_and_without_tls() {
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["0.0.0.0".to_owned()]).unwrap());
     let trusted = node.write("own.pem", own.cert.pem().as_bytes());
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let tls =
-        ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.into()], key);
+    let tls = ServerConfig::builder_with_provider(driftless::tls::provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.into()], key);
     // This address leads to this machine too, but is not that of loopback.
     let server = format!("0.0.0.0:{}", free_port());
     let proxy = start(bucket.clone(), server.clone(), tls.unwrap().into());
