@@ -144,5 +144,13 @@ mod tests {
     fn a_node_whose_peers_are_all_on_its_machine_keeps_its_loopback_address() {
         let flags = Flags { peers: Some(vec!["127.0.0.1:1".to_owned()]), ..Flags::default() };
         assert_eq!(flags.outward_address(), None);
+        assert!(!flags.may_have_remote_peer());
+    }
+
+    #[test]
+    fn one_peer_elsewhere_rules_the_loopback_address_out() {
+        let peers = ["127.0.0.1:1", "192.0.2.1:1"].map(str::to_owned);
+        assert!(Flags { peers: Some(peers.into()), ..Flags::default() }.may_have_remote_peer());
+        assert!(!Flags::default().may_have_remote_peer());
     }
 }

@@ -28,6 +28,7 @@ pub use client::{Check, to_checked_server};
 pub use pem::Pem;
 pub(crate) use refusal::Refusal;
 pub use refusal::with_remedy;
+pub use trust::is_of_server;
 
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};

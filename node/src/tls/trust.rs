@@ -243,6 +243,16 @@ pub(super) fn holder(certificate: &CertificateDer<'_>) -> Option<(Vec<u8>, BTree
     }
 }
 
+/// Whether a certificate is that of a server, and not that of an authority. The verifier checks
+/// this before it looks for an issuer.
+pub fn is_of_server(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
+    ParsedCertificate::try_from(certificate).is_ok_and(|it| {
+        let no_roots = RootCertStore::empty();
+        let verdict = verify_server_cert_signed_by_trust_anchor(&it, &no_roots, &[], now, &[]);
+        verdict == Err(CertificateError::UnknownIssuer.into())
+    })
+}
+
 /// Whether a certificate is refused because it has X.509 version 1.
 pub(super) fn is_of_version_1(error: &Error) -> bool {
     is_of_webpki(error, "UnsupportedCertVersion")

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftless::{clock, unicode};
+use driftless::{clock, tls, unicode};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
@@ -67,6 +67,12 @@ fn trust(folder: &mut Folder, path: &Path) -> Result<(), Failure> {
     let text = read(path)?;
     if certificates(&text).next().is_none() || text.contains("PRIVATE KEY") {
         return Err(format!("{} must have certificates (PEM), and no key", path.display()).into());
+    }
+    // Nodes would accept what such a certificate has signed, but OpenSSL does not.
+    let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall().0));
+    if certificates(&text).any(|it| tls::is_of_server(&it, now)) {
+        let problem = "has a certificate that is no authority, because it lacks CA:TRUE";
+        return Err(format!("{} {problem}", path.display()).into());
     }
     let earlier = authority::trusted(folder)?;
     let is_new = |block: &&str| certificates(block).next().is_some() && !overlap(block, &earlier);
@@ -146,7 +152,7 @@ impl Identity {
 
     /// It must serve a client, and a server of each name, for `margin` more. Nodes are both.
     fn check(&self, trusted: &str, names: &[String], margin: Duration) -> Result<(), String> {
-        let provider = driftless::tls::provider();
+        let provider = tls::provider();
         let chain: Vec<_> = certificates(&self.chain).collect();
         let (own, others) = chain.split_first().ok_or("is not PEM")?;
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes());

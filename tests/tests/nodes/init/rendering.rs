@@ -211,7 +211,9 @@ fn a_companys_certificate_must_fit_its_node() {
     operator.edit("init.toml", "[settings]", "[tls]\ncertificates = \"issued\"\n[settings]");
     issue("db1", "db1");
     operator.refuses("apply --render", "the certificate of db1 is not valid");
-    operator.edit("init.toml", "[tls]", "[tls]\nauthority = \"../company/ca.pem\"");
+    operator.edit("init.toml", "[tls]", "[tls]\nauthority = \"issued/db1.pem\"");
+    operator.refuses("apply --render", "issued/db1.pem has a certificate that is no authority");
+    operator.edit("init.toml", "issued/db1.pem", "../company/ca.pem");
     operator.refuses("apply --render", "issued/db2.pem");
     issue("db1", "db2");
     operator.refuses("apply --render", "not valid for the server db2");
