@@ -27,8 +27,9 @@ pub fn cargo() -> Command {
 /// Builds the program of a package in the profile of this one, and returns its path.
 pub fn build(name: &str) -> PathBuf {
     let this = std::env::current_exe().expect("a program knows where it is");
-    // Tests are in PROFILE/deps, programs in PROFILE.
-    let profile = this.ancestors().skip(1).find(|path| !path.ends_with("deps"));
+    // Tests are in PROFILE/build/PACKAGE/HASH/out, programs in PROFILE.
+    let is_test = this.parent().is_some_and(|folder| folder.ends_with("out"));
+    let profile = this.ancestors().nth(if is_test { 5 } else { 1 });
     let profile = profile.expect("a profile has a directory");
     let target = profile.parent().expect("a profile's directory stands in the target directory");
     let mut build = cargo();
