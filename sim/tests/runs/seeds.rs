@@ -22,3 +22,9 @@ fn long_summaries_take_turns_on_a_link() {
     let report = driftless_sim::scenario::replay(include_str!("long_summaries.scn"));
     assert_eq!(report.map(|report| report.failed), Ok(None));
 }
+
+#[test]
+fn no_write_times_out_behind_a_node_that_has_given_up_its_turn() {
+    let report = driftless_sim::scenario::replay(include_str!("abandoned_turn.scn"));
+    assert_eq!(report.map(|report| report.failed), Ok(None));
+}

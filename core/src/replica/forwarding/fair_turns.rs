@@ -40,9 +40,10 @@ impl WriteOrder {
     #[cold]
     fn has_turn(&self, node: NodeId, has_room: bool, context: &Context<'_>) -> bool {
         let now = context.now.mono;
-        let patience = context.config.timing.resend_every;
-        let due = now.plus(patience);
-        let until = now.plus(Span(2 * patience.0));
+        let timing = &context.config.timing;
+        let due = now.plus(timing.resend_every);
+        // The first node may have given up. The writes behind it must not time out meanwhile.
+        let until = now.plus(Span((2 * timing.resend_every.0).min(timing.patience.0 / 2)));
         let mut line = self.0.borrow_mut();
         line.retain(|it| now < it.until);
         if !has_room {
