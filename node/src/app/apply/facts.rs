@@ -156,6 +156,9 @@ pub(super) struct Record {
     pub(super) restored: Option<String>,
     /// Secrets that the file no longer has, and that may still work or have connections.
     pub(super) revoking: Vec<Revoked>,
+    /// The digests of all secrets that any run has revoked.
+    #[serde(default)]
+    pub(super) revoked: BTreeSet<String>,
     /// The settings of the ring that `apply` has set.
     pub(super) ring: BTreeMap<String, String>,
     /// The text of `init.toml`. Its secrets work.

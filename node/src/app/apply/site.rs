@@ -18,8 +18,9 @@ use super::{cluster, ports, recover};
 use crate::app::Failure;
 use crate::app::init::choices::{Variables, setting_in};
 use crate::app::init::folder::Folder;
+use crate::app::init::host::Host;
 use crate::app::init::machine::SETTINGS;
-use crate::app::init::plan::{Node, Plan};
+use crate::app::init::plan::{NO_NUMBER, Node, Plan};
 use crate::app::own_node::parse_variables;
 
 /// The file of the record on a machine.
@@ -125,7 +126,9 @@ impl Site {
     ) -> Result<(), String> {
         for host in hosts.iter().filter(|it| plan.position_of(it).is_none()) {
             let mut former = plan.removed().iter().chain(&facts.folders);
-            let Some(node) = former.find(|it| it.host.name() == host) else { continue };
+            // After a loss, the file has forgotten a machine whose number another has taken.
+            let forgotten = Node::new(NO_NUMBER, Host::parse(host)?, None);
+            let node = former.find(|it| it.host.name() == host).unwrap_or(&forgotten);
             if !self.leaving.contains_key(host) {
                 let shell = self.open(plan, node)?.ok();
                 self.leaving.insert(host.clone(), shell);

@@ -9,7 +9,7 @@ use driftless_core::room::Occupancy;
 
 use super::{Situation, Wanted};
 use crate::app::apply::facts::{Cluster, Facts, Machine, Process, Usage};
-use crate::app::apply::step::{Installation, Step};
+use crate::app::apply::step::{Installation, Step, Tuning};
 use crate::app::init::choices::{Variables, setting_in};
 use crate::app::init::machine::SETTINGS;
 use crate::app::init::plan::Plan;
@@ -114,8 +114,16 @@ pub(super) fn of(
     costs
 }
 
+/// A store that becomes a cache. That costs nothing while its keys fit, so it is only a remark.
+pub(super) fn of_new_policy(steps: &[Step]) -> Option<String> {
+    let begins = |it: &Tuning| it.setting == "maxmemory-policy" && it.from == "noeviction";
+    let tunes =
+        |it: &Step| matches!(it, Step::Tune { settings, .. } if settings.iter().any(begins));
+    steps.iter().any(tunes).then(|| "a node that reaches its maxmemory will now evict keys".into())
+}
+
 /// The same on each machine, so it names none.
-fn of_settings(machine: &Machine, after: &Variables) -> Vec<Cost> {
+pub(super) fn of_settings(machine: &Machine, after: &Variables) -> Vec<Cost> {
     let before =
         machine.process.as_ref().map_or_else(|| machine.variables(), |it| it.variables.clone());
     let has_backups = setting_in(&before, "backup-dir").is_some();

@@ -121,7 +121,8 @@ fn note_deleted(plan: &mut Plan, facts: &Facts, request: &Request) -> Result<(),
         if let Some(other) = other.filter(|_| is_new && !request.accepts_loss) {
             return Err(format!(
                 "node {} is on {other}, not on {}. To replace that machine, delete the line \
-                 `number` of the new one, and give --remove {other}",
+                 `number` of the new one, and give --remove {other}. If most machines are lost, \
+                 keep the number, and give --accept-loss",
                 node.number,
                 node.host.name(),
                 other = other.host.name(),
@@ -178,8 +179,11 @@ fn leaving(plan: &Plan, facts: &Facts, request: &Request) -> Result<Vec<Node>, S
         if plan.nodes().iter().any(|it| it.host.name() == host) {
             return Err(format!("{FILE} still lists {host}: delete its [[nodes]] entry first"));
         }
-        if plan.removed().iter().all(|it| it.host.name() != host) {
-            return Err(format!("the cluster has never had a host {host}"));
+        let is_removed = plan.removed().iter().any(|it| it.host.name() == host);
+        if !is_removed && !facts.unretired.contains(host) {
+            return Err(format!(
+                "{FILE} knows no host {host}, and ssh finds no node of ours there"
+            ));
         }
     }
     let mut leaving = Vec::new();

@@ -7,13 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::machine::Needs;
-use super::secrets::{Passwords, defined_users, deleted_users, revoking};
+use super::secrets::{Passwords, defined_users, deleted_users, revoked, revoking};
 use super::{Cost, Decision, Harm, Request, Situation, Wanted, costs};
 use crate::app::apply::facts::{Facts, Health, Obstacle, Record, Revoked, Stage};
 use crate::app::apply::step::{Afterwards, Installation, Step, Target};
 use crate::app::init::authority::{NODE_CERTIFICATE, NODE_KEY, TRUSTED};
+use crate::app::init::machine::SETTINGS;
 use crate::app::init::plan::Plan;
 use crate::app::init::secrets::Kind;
+use crate::app::own_node::parse_variables;
 
 const PARTITIONS: &str = "partitions";
 
@@ -32,6 +34,7 @@ pub(in crate::app::apply) fn steps(
         order.converge(wanted.changes_folder, remarks)?;
     }
     let Order { steps, waits, down, mut costs, .. } = order;
+    remarks.extend(costs::of_new_policy(&steps).filter(|_| facts.has_past()));
     costs.extend(costs::of(&steps, (plan, situation), facts, wanted));
     Ok(Decision { steps, costs, waits, away: situation.away.clone(), down })
 }
@@ -40,6 +43,7 @@ struct Order<'a> {
     plan: &'a Plan,
     situation: &'a Situation,
     facts: &'a Facts,
+    wanted: &'a Wanted,
     request: &'a Request,
     /// In the order of the plan.
     needs: Vec<Needs>,
@@ -57,7 +61,7 @@ impl<'a> Order<'a> {
         plan: &'a Plan,
         situation: &'a Situation,
         facts: &'a Facts,
-        (wanted, request): (&Wanted, &'a Request),
+        (wanted, request): (&'a Wanted, &'a Request),
     ) -> Result<Self, String> {
         let mut needs = Vec::new();
         let mut down = situation.away.clone();
@@ -94,6 +98,7 @@ impl<'a> Order<'a> {
             stage: situation.stage,
             restored: situation.restored.clone(),
             revoking: revoking(&plan.secrets, facts),
+            revoked: revoked(plan, facts),
             ring: earlier.map_or(of_founding, |it| it.ring.clone()),
             ..Record::default()
         };
@@ -101,6 +106,7 @@ impl<'a> Order<'a> {
             plan,
             situation,
             facts,
+            wanted,
             request,
             needs,
             down,
@@ -371,8 +377,12 @@ impl<'a> Order<'a> {
 
     fn wait_with(&mut self, step: &str, at: usize) {
         let Needs { target, installation, .. } = &self.needs[at];
-        let changes = installation.iter().flat_map(|it| &it.changes).map(|it| format!("; {it}"));
-        let changes: String = changes.collect();
+        let changes = installation.iter().flat_map(|it| it.changes.clone());
+        // The same flag would accept these costs too.
+        let after = parse_variables(&self.wanted.machines[at].files[SETTINGS]);
+        let costs = costs::of_settings(&self.facts.machines[at], &after);
+        let changes = changes.chain(costs.into_iter().map(|it| it.what));
+        let changes = changes.map(|it| format!("; {it}")).collect::<Vec<_>>().concat();
         self.waits.push(format!(
             "the {step} of {target} waits, or needs --allow outage: no majority would be left{changes}"
         ));

@@ -6,6 +6,9 @@
 
 use std::collections::BTreeSet;
 
+use data_encoding::HEXLOWER;
+use ring::digest::{SHA256, digest};
+
 use super::Amended;
 use crate::app::apply::facts::{Cluster, Facts, Machine, Record, Revoked, Stage};
 use crate::app::apply::step::Step;
@@ -20,6 +23,7 @@ pub(super) fn amend(amended: &mut Amended, facts: &Facts) -> Result<(), String> 
     for kind in amended.plan.secrets.clone().kinds() {
         if let Some(record) = facts.record() {
             check_machines(&amended.plan, facts, record, kind)?;
+            check_sources(&amended.plan, record, kind)?;
             keep_previous(amended, facts, record, kind)?;
         } else {
             take_over(amended, facts, kind)?;
@@ -47,6 +51,33 @@ fn check_machines(
         }
     }
     Ok(())
+}
+
+/// Refuses a revoked value in a variable or a file. Git does not update those with `init.toml`.
+fn check_sources(plan: &Plan, record: &Record, kind: Kind<'_>) -> Result<(), String> {
+    let applied = record.secrets().expect("the record was checked");
+    for (source, value) in &plan.values {
+        let is_new = plan.secrets.has(kind, value) && !applied.has(kind, value);
+        if is_new && record.revoked.contains(&digest_of(plan, &kind.key(), value)) {
+            return Err(format!(
+                "{source} has a value of {} that was revoked: give it the present value. To bring \
+                 the revoked one back, write it into {FILE} itself",
+                kind.key()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// What the machines remember of the secrets that earlier runs and this one revoke.
+pub(super) fn revoked(plan: &Plan, facts: &Facts) -> BTreeSet<String> {
+    let mut all = facts.record().map_or_default(|it| it.revoked.clone());
+    all.extend(revoking(&plan.secrets, facts).iter().map(|it| digest_of(plan, &it.key, &it.value)));
+    all
+}
+
+fn digest_of(plan: &Plan, key: &str, value: &str) -> String {
+    HEXLOWER.encode(digest(&SHA256, format!("{} {key} {value}", plan.id).as_bytes()).as_ref())
 }
 
 fn changed_on(host: &str, kind: Kind<'_>) -> String {

@@ -61,6 +61,8 @@ type Row = (&'static str, fn(&mut World), &'static str);
 /// All that `apply` would find.
 struct World {
     file: String,
+    /// Those of its sources.
+    values: Values,
     /// By host. One that is missing here is empty.
     machines: BTreeMap<&'static str, Machine>,
     facts: Facts,
@@ -133,6 +135,7 @@ impl World {
         };
         Self {
             file: file.to_owned(),
+            values: Values::new(),
             machines: ["db1", "db2", "db3"]
                 .into_iter()
                 .zip(plan.nodes().iter().map(machine))
@@ -220,7 +223,7 @@ impl World {
     }
 
     fn decide(&self) -> Result<(Amended, Decision), String> {
-        let given = Plan::parse(&self.file, Values::new())?.edited()?;
+        let given = Plan::parse(&self.file, self.values.clone())?.edited()?;
         let machine =
             |node: &Node| self.machines.get(node.host.name()).cloned().unwrap_or_default();
         let machines = given.nodes().iter().map(machine).collect();

@@ -160,3 +160,13 @@ fn maintenance_leaves_a_majority() {
         ),
     ]);
 }
+
+#[test]
+fn a_plan_names_what_a_waiting_restart_and_a_new_policy_would_cost() {
+    let mut world = World::healthy();
+    world.set("tls-clients = \"require\"\nmaxmemory-policy = \"allkeys-lru\"");
+    silence(&mut world, "db3");
+    let (amended, decision) = world.decide().unwrap();
+    assert!(decision.waits.concat().contains("locks out clients"), "{:?}", decision.waits);
+    assert!(amended.remarks.concat().contains("will now evict"), "{:?}", amended.remarks);
+}

@@ -170,7 +170,15 @@ fn no_slip_retires_or_confuses_a_machine() {
     check(&[
         ("a deleted entry", |it| it.delete(1), "!give --remove db1"),
         ("only the flag", |it| remove(it, "db1"), "!still lists db1"),
-        ("a typo in the flag", |it| remove(it, "db11"), "!never had a host db11"),
+        ("a typo in the flag", |it| remove(it, "db11"), "!knows no host db11"),
+        (
+            "a machine whose number another has taken",
+            |it| {
+                remove(it, "db9");
+                it.facts.unretired.push("db9".into());
+            },
+            "folder, record, disable db9",
+        ),
         ("a typo in a host", |it| it.edit("\"db1\"", "\"db11\""), "!node 1 is on db1, not on db11"),
         (
             "a copied entry",

@@ -1,6 +1,6 @@
 //! Changes of secrets, by the file and by hand.
 
-use super::{FILE, Kind, Plan, Values, World, check};
+use super::{FILE, Kind, Plan, Step, Values, World, check};
 use crate::app::apply::facts::Revoked;
 
 const HOSTS: [&str; 3] = ["db1", "db2", "db3"];
@@ -233,4 +233,33 @@ fn a_secret_with_a_source_never_enters_the_file() {
     let mut copy = read(plan.text()).unwrap();
     copy.recall(&plan.secrets).unwrap();
     assert_eq!(copy.secrets.valid(Kind::APPLICATION).collect::<Vec<_>>(), ["app-2", "app-1"]);
+}
+
+#[test]
+fn a_stale_source_brings_no_revoked_secret_back() {
+    fn revoke(world: &mut World) {
+        rotate(world, "application-password", "app-1", "app-2");
+        world.edit("previous-", "# ");
+        let steps = world.decide().unwrap().1.steps;
+        let Some(Step::Record(last)) = steps.last() else { panic!("{steps:?}") };
+        *world = World::after(&FILE.replace("app-1", "app-2"));
+        world.records().for_each(|it| it.revoked.clone_from(&last.revoked));
+    }
+    fn take_from_variable(world: &mut World, value: &str) {
+        revoke(world);
+        world.edit("\"app-2\"", "{ env = \"APP\" }");
+        world.values.insert("env APP".into(), value.into());
+    }
+    check(&[
+        ("stale", |it| take_from_variable(it, "app-1"), "!env APP has a value of application-"),
+        ("new", |it| take_from_variable(it, "app-3"), "grant app-3, folder, record"),
+        (
+            "written anew",
+            |it| {
+                revoke(it);
+                it.edit("app-2", "app-1");
+            },
+            "grant app-1, folder, record",
+        ),
+    ]);
 }
