@@ -7,6 +7,7 @@ mod bounds;
 pub mod calendar;
 mod capacity;
 pub mod clock;
+pub mod crypto;
 pub mod disk;
 #[doc(hidden)]
 pub mod documents;

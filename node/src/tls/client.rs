@@ -62,7 +62,7 @@ fn public_roots() -> Result<Arc<RootCertStore>, NodeError> {
 }
 
 fn by_name(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, NodeError> {
-    let provider = super::provider();
+    let provider = crate::crypto::provider();
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider);
     verifier.build().map_err(|error| NodeError::setting("cacert", error.to_string()))
 }
@@ -71,7 +71,7 @@ fn configure(
     verifier: Arc<dyn ServerCertVerifier>,
     shown: Option<(&Pem, &Pem)>,
 ) -> Result<Arc<ClientConfig>, NodeError> {
-    let provider = super::provider();
+    let provider = crate::crypto::provider();
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .expect(VERSIONS)

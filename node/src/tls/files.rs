@@ -70,7 +70,7 @@ pub(super) fn load(
     node_names: &[ServerName<'static>],
 ) -> Result<Configs, NodeError> {
     let Some(files) = &settings.files else { return Ok(Configs::default()) };
-    let provider = super::provider();
+    let provider = crate::crypto::provider();
     let cert = Pem::file(&files.cert);
     let key = Pem::file(&files.key);
     let own = own(("tls-cert", &cert), ("tls-key", &key), &provider)?;

@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use rustls::ServerConfig;
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt as _;
@@ -43,12 +42,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two looks at the files.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-
-/// The cryptography of all connections. It has no post-quantum key exchange.
-#[expect(deprecated, reason = "the other provider, aws-lc, is a far larger build of C code")]
-pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
 
 /// First byte of a TLS handshake.
 const TLS: u8 = 0x16;

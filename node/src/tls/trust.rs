@@ -54,7 +54,7 @@ impl ServerCertVerifier for AnyVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        super::provider().signature_verification_algorithms.supported_schemes()
+        crate::crypto::provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) struct NodeVerifier {
 impl NodeVerifier {
     /// Accepts the servers of these authorities.
     pub(super) fn new(roots: Arc<RootCertStore>) -> Self {
-        let algorithms = super::provider().signature_verification_algorithms;
+        let algorithms = crate::crypto::provider().signature_verification_algorithms;
         Self { names: Vec::new(), roots, algorithms, accepts_authorities: false }
     }
 

@@ -134,7 +134,7 @@ type Tls = StreamOwned<ClientConnection, TcpStream>;
 
 /// The configuration of a client: the authority it trusts, its certificate, and its ALPN protocol.
 fn config(trusted: &Authority, shown: Option<&Pair>, name: &str) -> Arc<ClientConfig> {
-    let provider = driftless::tls::provider();
+    let provider = driftless::crypto::provider();
     let config =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = config.expect("ring knows them").with_root_certificates(trusted.roots());
@@ -448,7 +448,7 @@ fn every_port_refuses_invalid_certificates() {
 
 /// Accepts one connection with this certificate, and returns the outcome of the handshake.
 fn answer_as(own: &Pair, listener: &TcpListener) -> io::Result<()> {
-    let provider = driftless::tls::provider();
+    let provider = driftless::crypto::provider();
     let config =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let (cert, key) = own.der();

@@ -63,6 +63,7 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
             "answer",
             "calendar",
             "clock",
+            "crypto",
             "error",
             "log_end",
             "net",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftless::{clock, tls, unicode};
+use driftless::{clock, crypto, tls, unicode};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
@@ -152,7 +152,7 @@ impl Identity {
 
     /// It must serve a client, and a server of each name, for `margin` more. Nodes are both.
     fn check(&self, trusted: &str, names: &[String], margin: Duration) -> Result<(), String> {
-        let provider = tls::provider();
+        let provider = crypto::provider();
         let chain: Vec<_> = certificates(&self.chain).collect();
         let (own, others) = chain.split_first().ok_or("is not PEM")?;
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes());

@@ -217,7 +217,7 @@ fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
         let problem = format!("no certificate authority is known{why}: check AWS_CA_BUNDLE");
         return Err(Failure::new(problem));
     }
-    let provider = crate::tls::provider();
+    let provider = crate::crypto::provider();
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports them");

@@ -11,13 +11,13 @@ fn pipelined_messages_keep_their_order_across_channels() {
     let cluster = Cluster::start_steady(3, SPREAD);
     let mut subscriber = Client::connect(cluster.address(0));
     let mut publisher = Client::connect(cluster.address(1));
-    assert_eq!(subscriber.ask("PSUBSCRIBE *"), "[psubscribe * 1]");
+    assert_eq!(subscriber.ask("PSUBSCRIBE ch*"), "[psubscribe ch* 1]");
     for number in 0..100 {
         publisher.send(&format!("PUBLISH channel{number} {number}"));
     }
     for number in 0..100 {
         assert_eq!(publisher.read(), "1");
-        assert_eq!(subscriber.read(), format!("[pmessage * channel{number} {number}]"));
+        assert_eq!(subscriber.read(), format!("[pmessage ch* channel{number} {number}]"));
     }
 }
 

@@ -39,7 +39,7 @@ fn a_proxy_carries_backups_with_and_without_tls() {
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["0.0.0.0".to_owned()]).unwrap());
     let trusted = node.write("own.pem", own.cert.pem().as_bytes());
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let tls = ServerConfig::builder_with_provider(driftless::tls::provider())
+    let tls = ServerConfig::builder_with_provider(driftless::crypto::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
