@@ -14,6 +14,7 @@ mod matches;
 mod merge;
 mod number;
 mod path;
+mod pattern;
 mod select;
 mod sorted;
 mod string;

@@ -8,6 +8,10 @@ pub(crate) const DEPTH_MAX: usize = 128;
 pub const PATH_BYTES_MAX: usize = 64 << 10;
 /// The values that one path may match. Each takes about 20 bytes during a write.
 pub(crate) const MATCHES_MAX: usize = 1 << 20;
+/// The length of a regular expression.
+pub(crate) const PATTERN_BYTES_MAX: usize = 4 << 10;
+/// Its characters and ranges of characters, with each repetition written out. `\w` has about 800.
+pub(crate) const PATTERN_SIZE_MAX: usize = 1 << 16;
 
 /// The steps for visiting or comparing a value, beside one for each of its bytes.
 pub(crate) const VALUE_STEPS: usize = 16;
@@ -29,6 +33,10 @@ pub enum Limit {
     Matches,
     /// The result would have more than `DEPTH_MAX` levels.
     Depth,
+    /// A regular expression is wrong, or nests too deeply.
+    PatternSyntax,
+    /// It is past `PATTERN_BYTES_MAX` or `PATTERN_SIZE_MAX`.
+    PatternSize,
 }
 
 impl fmt::Display for Limit {
@@ -37,6 +45,8 @@ impl fmt::Display for Limit {
             Self::Pause | Self::Steps => f.write_str("the path visits the document too many times"),
             Self::Matches => write!(f, "the path matches more than {MATCHES_MAX} values"),
             Self::Depth => write!(f, "the document would have more than {DEPTH_MAX} levels"),
+            Self::PatternSyntax => f.write_str("the pattern of =~ is no valid regular expression"),
+            Self::PatternSize => f.write_str("the pattern of =~ is too large"),
         }
     }
 }

@@ -20,7 +20,10 @@ const PUNCTUATION: &[u8] = b".[]()<>=!&|,'\"*\\";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rules {
     /// Those of release 0.7: `+` ends a name, and an index before the start matches nothing.
+    /// There is no `=~`.
     Earlier,
+    /// The same with `=~`, for the definitions of indexes.
+    EarlierWithPatterns,
     /// As in Redis: a name may have a `+`, and such an index matches the first element.
     Current,
 }
@@ -31,6 +34,8 @@ pub struct Path {
     pub(crate) segments: Vec<Segment>,
     pub(crate) rules: Rules,
     is_legacy: bool,
+    /// The right side of each `=~`: its canonical text, or `None` if it is a path.
+    pub(crate) patterns: Vec<Option<Vec<u8>>>,
 }
 
 /// One step down.
@@ -61,6 +66,11 @@ pub(crate) enum Filter {
     All(Vec<Filter>),
     Exists(Operand),
     Compare(Comparison),
+    /// `=~`: a string has a match of a regular expression.
+    Fits {
+        text: Operand,
+        pattern: Operand,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -129,16 +139,22 @@ impl Path {
         if let Err(error) = core::str::from_utf8(text) {
             return Err(Invalid::path("it is not UTF-8", error.valid_up_to()));
         }
-        let mut parser = Parser { rest: text, len: text.len(), nesting: 0, rules };
+        let mut parser =
+            Parser { rest: text, len: text.len(), nesting: 0, rules, patterns: Vec::new() };
         let is_legacy = !parser.take("$");
         let segments =
             parser.whole(is_legacy).map_err(|why| Invalid::path(why, parser.offset()))?;
-        Ok(Self { segments, rules, is_legacy })
+        Ok(Self { segments, rules, is_legacy, patterns: parser.patterns })
     }
 
     /// Whether it lacks the `$`. Commands then reply with one value instead of a list.
     pub fn is_legacy(&self) -> bool {
         self.is_legacy
+    }
+
+    /// Whether a filter has `=~`.
+    pub fn has_patterns(&self) -> bool {
+        !self.patterns.is_empty()
     }
 
     /// Whether it names the whole document.
@@ -188,7 +204,8 @@ impl Path {
             return Place::Several;
         }
         let Selector::Names(names) = &last.selector else { return Place::Element };
-        Place::Member { parent: Self { segments: before.to_vec(), ..*self }, name: &names[0] }
+        let parent = Self { segments: before.to_vec(), patterns: Vec::new(), ..*self };
+        Place::Member { parent, name: &names[0] }
     }
 }
 
@@ -214,6 +231,7 @@ struct Parser<'a> {
     len: usize,
     nesting: usize,
     rules: Rules,
+    patterns: Vec<Option<Vec<u8>>>,
 }
 
 impl Parser<'_> {
@@ -308,7 +326,15 @@ impl Parser<'_> {
             return self.expect(")", "expected ')'").map(|()| filter);
         }
         let left = self.operand()?;
-        match (self.operator()?, left) {
+        if self.token("=~") {
+            if self.rules == Rules::Earlier {
+                return Err("regular expressions (=~) are not supported");
+            }
+            let pattern = self.operand()?;
+            self.patterns.push(pattern.literal().map(|value| value.text().to_vec()));
+            return Ok(Filter::Fits { text: left, pattern });
+        }
+        match (self.operator(), left) {
             (Some(operator), left) => {
                 Ok(Filter::Compare(Comparison { left, operator, right: self.operand()? }))
             }
@@ -317,7 +343,7 @@ impl Parser<'_> {
         }
     }
 
-    fn operator(&mut self) -> Parsed<Option<Operator>> {
+    fn operator(&mut self) -> Option<Operator> {
         type Accepts = fn(Ordering) -> bool;
         const OPERATORS: [(&str, Accepts); 6] = [
             ("==", Ordering::is_eq),
@@ -327,11 +353,8 @@ impl Parser<'_> {
             ("<", Ordering::is_lt),
             (">", Ordering::is_gt),
         ];
-        if self.token("=~") {
-            return Err("regular expressions (=~) are not supported");
-        }
         let found = OPERATORS.into_iter().find(|(text, _)| self.token(text));
-        Ok(found.map(|(text, accepts)| Operator { accepts, is_negated: text == "!=" }))
+        found.map(|(text, accepts)| Operator { accepts, is_negated: text == "!=" })
     }
 
     fn operand(&mut self) -> Parsed<Operand> {

@@ -7,7 +7,11 @@ use crate::compare::order;
 use crate::limit::{Limit, MATCHES_MAX, Steps, VALUE_STEPS};
 use crate::matches::Matches;
 use crate::path::{Comparison, Filter, Operand, Path, Rules, Segment, Selector};
+use crate::pattern::Pattern;
 use crate::value::{Kind, Value};
+
+/// The compiled patterns that a search keeps. Each may take a few megabytes.
+const KEPT_PATTERNS: usize = 8;
 
 impl Path {
     /// The values of a canonical text that the path matches, in the order of Redis. A union can
@@ -16,10 +20,17 @@ impl Path {
         let root = Value::root(text);
         let absolute = BTreeMap::new();
         let rules = self.rules;
-        let mut search =
-            Search { root, rules, steps, found: Matches::default(), absolute, kept: 0 };
+        let found = Matches::default();
+        let patterns = Vec::new();
+        let mut search = Search { root, rules, steps, found, absolute, kept: 0, patterns };
         search.follow(&self.segments, root)?;
         Ok(search.found)
+    }
+
+    /// Compiles the patterns that it has in quotes, as [`Path::select`] does once it needs them.
+    pub fn check_patterns(&self, steps: &mut Steps) -> Result<(), Limit> {
+        let mut texts = self.patterns.iter().flatten().filter_map(|it| Value::root(it).string());
+        texts.try_for_each(|text| Pattern::compile(&text, steps).map(drop))
     }
 }
 
@@ -33,6 +44,8 @@ struct Search<'a, 's> {
     absolute: BTreeMap<usize, Matches<'a>>,
     /// The number of those matches.
     kept: usize,
+    /// The latest patterns, with their texts.
+    patterns: Vec<(Vec<u8>, Pattern)>,
 }
 
 impl<'a> Search<'a, '_> {
@@ -138,6 +151,7 @@ impl<'a> Search<'a, '_> {
             Filter::Any(filters) => self.has_outcome(true, filters, candidate)?,
             Filter::All(filters) => !self.has_outcome(false, filters, candidate)?,
             Filter::Compare(comparison) => self.compare(comparison, candidate)?,
+            Filter::Fits { text, pattern } => self.fits(text, pattern, candidate)?,
             Filter::Exists(operand) => {
                 self.add_values(operand, candidate)?;
                 self.found.between(before, self.found.mark()).len() > 0
@@ -172,10 +186,7 @@ impl<'a> Search<'a, '_> {
         let middle = self.found.mark();
         self.add_values(right, candidate)?;
 
-        let literals = [left, right].map(|operand| match operand {
-            Operand::Literal(text) => Some(Value::root(text)),
-            Operand::Relative(_) | Operand::Absolute { .. } => None,
-        });
+        let literals = [left, right].map(Operand::literal);
         for left in self.found.between(start, middle).chain(literals[0]) {
             for right in self.found.between(middle, self.found.mark()).chain(literals[1]) {
                 if order(left, right, self.steps)?.is_some_and(operator.accepts) {
@@ -184,6 +195,30 @@ impl<'a> Search<'a, '_> {
             }
         }
         Ok(operator.is_negated)
+    }
+
+    /// Whether any string of one operand has a match of any pattern of the other.
+    fn fits(
+        &mut self,
+        text: &Operand,
+        pattern: &Operand,
+        candidate: Value<'a>,
+    ) -> Result<bool, Limit> {
+        let start = self.found.mark();
+        self.add_values(text, candidate)?;
+        let middle = self.found.mark();
+        self.add_values(pattern, candidate)?;
+
+        for pattern in self.found.between(middle, self.found.mark()).chain(pattern.literal()) {
+            for text in self.found.between(start, middle).chain(text.literal()) {
+                self.steps.take(VALUE_STEPS + text.text().len() + pattern.text().len())?;
+                let Some((text, pattern)) = text.string().zip(pattern.string()) else { continue };
+                if compiled(&mut self.patterns, &pattern, self.steps)?.is_in(&text, self.steps)? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Adds the matches of an operand, if it is a path.
@@ -205,6 +240,28 @@ impl<'a> Search<'a, '_> {
             }
         }
     }
+}
+
+impl Operand {
+    pub(crate) fn literal(&self) -> Option<Value<'_>> {
+        match self {
+            Self::Literal(text) => Some(Value::root(text)),
+            Self::Relative(_) | Self::Absolute { .. } => None,
+        }
+    }
+}
+
+/// The pattern with this text. If all places are taken, a new one gets the last.
+fn compiled<'k>(
+    kept: &'k mut Vec<(Vec<u8>, Pattern)>,
+    text: &[u8],
+    steps: &mut Steps,
+) -> Result<&'k mut Pattern, Limit> {
+    if let Some(at) = kept.iter().position(|(own, _)| own == text) {
+        return Ok(&mut kept[at].1);
+    }
+    kept.truncate(KEPT_PATTERNS - 1);
+    Ok(&mut kept.push_mut((text.to_vec(), Pattern::compile(text, steps)?)).1)
 }
 
 /// The position that an index names. A negative index counts from the end, and may name none.

@@ -9,6 +9,7 @@ use driftless_json::{Kind as JsonKind, Limit, Number, Steps, Value};
 
 use crate::error::{Error, invalid, quoted};
 use crate::field::{Field, FieldId, Kind};
+use crate::globe::Point;
 use crate::index::Document;
 use crate::limits::{INDEXED_BYTES_MAX, SORTED_BYTES_MAX};
 use crate::text;
@@ -49,6 +50,8 @@ pub(crate) enum Searchable {
         separator: Option<u8>,
     },
     Number(f64),
+    /// The [code](Point::code) of a point.
+    Point(u64),
     /// A field with INDEXMISSING has no value.
     Missing,
 }
@@ -71,12 +74,19 @@ impl Analysis {
     ) -> Result<(), Error> {
         let steps = &mut Steps::new(PATH_STEPS + document.bytes() as u64 * PATH_STEPS_A_BYTE);
         steps.allow(document.bytes());
-        let values = values_of(field, document, steps).map_err(|error| match error {
+        let values = values_of(field, document, steps).and_then(|values| {
+            let is_missing = values.is_none() && is_missing(field, document, steps)?;
+            Ok((values, is_missing))
+        });
+        let values = values.map_err(|error| match error {
             Error::Pause => Limit::Steps.into(),
             other => other,
         });
         *spent += steps.taken();
-        let searchable = values.and_then(|values| self.add(field, values.as_deref(), spent));
+        let searchable = values.and_then(|(values, is_missing)| match values {
+            Some(values) => self.add(field, &values, spent),
+            None => Ok(Vec::from_iter(is_missing.then_some(Searchable::Missing))),
+        });
         let explain = |why| invalid!("field `{}`: {why}", quoted(&field.name));
         self.searchable.push(searchable.map_err(explain)?);
         Ok(())
@@ -95,15 +105,11 @@ impl Analysis {
     fn add(
         &mut self,
         field: &Field,
-        values: Option<&[Raw<'_>]>,
+        values: &[Raw<'_>],
         spent: &mut u64,
     ) -> Result<Vec<Searchable>, Error> {
         let id = FieldId::try_from(self.searchable.len()).expect("each field is read once");
         let mut searchable = Vec::new();
-        let Some(values) = values else {
-            searchable.extend(field.flags.index_missing.then_some(Searchable::Missing));
-            return Ok(searchable);
-        };
         if let Kind::Vector(shape) = &field.kind {
             self.count_bytes(shape.stored_bytes())?;
             *spent += (shape.stored_bytes() + values.len() * Number::STEPS) as u64;
@@ -118,6 +124,7 @@ impl Analysis {
                 Kind::Tag { separator } => {
                     Searchable::Tags { tags: value.text(field)?.into(), separator }
                 }
+                Kind::Geo => Searchable::Point(value.point(field)?.code()),
                 Kind::Numeric | Kind::Vector(_) => Searchable::Number(value.number()?),
             };
             if let Searchable::Number(number) = value {
@@ -184,6 +191,15 @@ pub(crate) fn values_of<'a>(
     Ok(found().next().is_some().then_some(values))
 }
 
+/// Whether `ismissing` finds a field that has no values. It does not find `null`.
+fn is_missing(field: &Field, document: &impl Document, steps: &mut Steps) -> Result<bool, Error> {
+    match &field.path {
+        _ if !field.flags.index_missing => Ok(false),
+        Some(path) => Ok(path.select(document.text(), steps)?.first().is_none()),
+        None => Ok(true),
+    }
+}
+
 /// What the values of a text or a tag sort by.
 pub(crate) fn sort_text<'a>(field: &Field, values: &[Raw<'a>]) -> Option<Cow<'a, [u8]>> {
     let first = values.first()?.text(field).ok()?;
@@ -234,6 +250,10 @@ impl<'a> Raw<'a> {
             Self::Json(value) => value.number().map(Number::to_float),
         };
         number.ok_or_else(|| self.is_no("number"))
+    }
+
+    fn point(self, field: &Field) -> Result<Point, Error> {
+        Point::parse(&self.text(field)?).ok_or_else(|| self.is_no("longitude and latitude"))
     }
 
     fn is_no(self, expected: &str) -> Error {

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use driftless_json::{Path, Rules};
+use driftless_json::{Limit, Path, Rules, Steps};
 
 use crate::error::{Error, invalid, quoted, unsupported};
 use crate::vector::Shape;
@@ -13,6 +13,10 @@ pub(crate) type FieldId = u8;
 
 /// The types of fields in Redis.
 const TYPES: [&str; 6] = ["TEXT", "TAG", "NUMERIC", "VECTOR", "GEO", "GEOSHAPE"];
+
+/// The steps for compiling the patterns of one field. That happens for each document, within the
+/// steps of its path.
+const PATTERN_STEPS: u64 = 3 << 18;
 
 /// Where a value comes from, and how it is indexed.
 #[derive(Clone, Debug)]
@@ -31,6 +35,7 @@ pub(crate) enum Kind {
     Text { weight: f64 },
     Tag { separator: Option<u8> },
     Numeric,
+    Geo,
     Vector(Shape),
 }
 
@@ -50,12 +55,13 @@ pub(crate) struct Flags {
 }
 
 impl Field {
-    /// `TEXT`, `TAG`, `NUMERIC` or `VECTOR`.
+    /// `TEXT`, `TAG`, `NUMERIC`, `GEO` or `VECTOR`.
     pub fn type_name(&self) -> &'static str {
         match self.kind {
             Kind::Text { .. } => "TEXT",
             Kind::Tag { .. } => "TAG",
             Kind::Numeric => "NUMERIC",
+            Kind::Geo => "GEO",
             Kind::Vector(_) => "VECTOR",
         }
     }
@@ -73,6 +79,11 @@ impl Field {
     /// The shape of a vector.
     pub fn shape(&self) -> Option<&Shape> {
         if let Kind::Vector(shape) = &self.kind { Some(shape) } else { None }
+    }
+
+    /// Whether release 0.7 refuses it: it holds points, or its path has `=~`.
+    pub fn is_of_0_8(&self) -> bool {
+        matches!(self.kind, Kind::Geo) || self.path.as_ref().is_some_and(Path::has_patterns)
     }
 
     /// The names of its options without a value.
@@ -100,12 +111,12 @@ impl Field {
             "TAG" => Kind::Tag { separator: (!is_on_json).then_some(b',') },
             "NUMERIC" => Kind::Numeric,
             "VECTOR" => Kind::Vector(Shape::take(words)?),
-            name @ ("GEO" | "GEOSHAPE") => {
-                return Err(unsupported(format_args!("The field type {name}")));
-            }
+            "GEO" => Kind::Geo,
+            "GEOSHAPE" => return Err(unsupported("The field type GEOSHAPE")),
             _ => return Err(invalid!("Invalid field type for field `{}`", quoted(name))),
         };
         let path = is_on_json.then(|| parse_path(identifier)).transpose()?;
+        path.iter().try_for_each(check_patterns)?;
         if matches!(kind, Kind::Vector(_)) && path.as_ref().is_some_and(Path::asks_for_several) {
             return Err(unsupported("A path with several vectors"));
         }
@@ -181,8 +192,16 @@ fn must_be_identifier(mut words: Words<'_, '_>) -> bool {
     false
 }
 
+/// Refuses a pattern by which each document would fail.
+fn check_patterns(path: &Path) -> Result<(), Error> {
+    path.check_patterns(&mut Steps::new(PATTERN_STEPS)).map_err(|limit| match limit {
+        Limit::Pause => invalid!("The patterns of =~ are too large for a field of an index"),
+        other => other.into(),
+    })
+}
+
 /// Definitions are in logs, so their paths keep the rules by which they were first read.
 pub(crate) fn parse_path(text: &[u8]) -> Result<Path, Error> {
-    Path::parse_by(Rules::Earlier, text)
+    Path::parse_by(Rules::EarlierWithPatterns, text)
         .map_err(|why| invalid!("Invalid JSONPath `{}`: {why}", quoted(text)))
 }

@@ -8,6 +8,7 @@ mod analysis;
 mod definition;
 mod error;
 mod field;
+pub mod globe;
 mod index;
 pub mod limits;
 mod query;

@@ -20,7 +20,7 @@ pub const SORTED_BYTES_MAX: usize = 1 << 10;
 pub const QUERY_BYTES_MAX: usize = 1 << 20;
 /// How many parentheses, negations and fields may lie inside each other. The parser recurses.
 pub const DEPTH_MAX: usize = 128;
-/// The words and tags of a query that have a `*`. Each may walk all words of its fields.
+/// The words and tags of a query that have a `*` or `%`. Each may walk all words of its fields.
 pub const WILDCARDS_MAX: usize = 64;
 /// The arguments of `RETURN`, and those of `PARAMS`.
 pub const LISTED_MAX: usize = 2_048;

@@ -70,30 +70,13 @@ pub(crate) fn is_foreign_separator(letter: char) -> bool {
     !letter.is_ascii() && is_separator(letter)
 }
 
-/// The number with a minus or a point at the beginning of a query, or else an empty text. It is one
-/// word, so `-5` is no negation.
-pub(crate) fn number_at(text: &str) -> &str {
-    let is_digit = |letter: char| letter.is_ascii_digit();
-    let unsigned = text.strip_prefix('-').unwrap_or(text);
-    if !unsigned.starts_with(is_digit) {
-        return "";
-    }
-    let fraction = unsigned.trim_start_matches(is_digit).strip_prefix('.');
-    let last_part = fraction.filter(|it| it.starts_with(is_digit)).unwrap_or(unsigned);
-    if last_part.len() == text.len() {
-        return "";
-    }
-    let rest = last_part.trim_start_matches(|letter| !is_separator(letter));
-    &text[..text.len() - rest.len()]
-}
-
 /// Whether a word can begin with a character.
 pub(crate) fn begins_word(letter: char) -> bool {
     letter == '\\' || !is_separator(letter)
 }
 
-/// Takes the word at the beginning of a text. A backslash makes the next separator part of it.
-pub(crate) fn take_word<'a>(text: &mut &'a str) -> Cow<'a, str> {
+/// Takes the word at the beginning of a text. A backslash makes the next character part of it.
+fn take_word<'a>(text: &mut &'a str) -> Cow<'a, str> {
     let plain = text.find(is_separator).unwrap_or(text.len());
     let (start, mut rest) = text.split_at(plain);
     let mut word = Cow::Borrowed(start);
@@ -123,4 +106,17 @@ pub(crate) fn next_word(text: &mut &str) -> Option<String> {
 /// All its words.
 pub(crate) fn words(mut text: &str) -> Vec<String> {
     core::iter::from_fn(|| next_word(&mut text)).collect()
+}
+
+/// Whether at most `edits` insertions, removals or replacements of letters make two words equal.
+/// It compares their bytes up to `3^edits` times.
+pub(crate) fn is_near(one: &str, other: &str, edits: u8) -> bool {
+    let equal = one.bytes().zip(other.bytes()).take_while(|(own, theirs)| own == theirs).count();
+    let equal = one.floor_char_boundary(equal);
+    let [one, other] = [&one[equal..], &other[equal..]];
+    let Some(edits) = edits.checked_sub(1) else { return one.is_empty() && other.is_empty() };
+    let [own_rest, other_rest] = [one, other].map(|word| &word[word.ceil_char_boundary(1)..]);
+    is_near(own_rest, other_rest, edits)
+        || is_near(own_rest, other, edits)
+        || is_near(one, other_rest, edits)
 }

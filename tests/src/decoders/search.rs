@@ -151,19 +151,22 @@ impl Document for Value<'_> {
     }
 }
 
-const HASH: &str = "f\tWalking the dog, e\\-mail é\tt\tred;dark blue\tn\t2\tv\tabcd";
-const JSON_DOCUMENT: &str = r#"{"f":["dog walks","é"],"t":["red",true],"n":[2,30],"v":[1,2.5]}"#;
+const HASH: &str = "f\tWalking the dog, e\\-mail é\tt\tred;dark blue\tn\t2\tv\tabcd\tg\t1,2";
+const JSON_DOCUMENT: &str =
+    r#"{"f":["dog walks","é"],"t":["red",true],"n":[2,30],"v":[1,2.5],"g":"1 2"}"#;
 
 pub(super) fn samples() -> Vec<Vec<u8>> {
     let on_hashes = "PREFIX 1 k STOPWORDS 1 the SCHEMA f TEXT WEIGHT 2 SORTABLE t TAG SEPARATOR ; \
-        INDEXMISSING n NUMERIC v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC COSINE";
+        INDEXMISSING n NUMERIC g GEO v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC COSINE";
     let on_json = "ON JSON SCHEMA $.f AS f TEXT INDEXEMPTY $..t[*] AS t TAG INDEXMISSING \
-        $.n AS n NUMERIC $.v AS v VECTOR HNSW 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2";
+        $.n AS n NUMERIC $.g AS g GEO $.v AS v VECTOR HNSW 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2";
     let queries = [
         "@f:walk | -\"dog é\" (e\\-mail)\nWITHSCORES",
         "@t:{*ed | \"x\" | $p} ~do*=>{$weight: 2;} -ismissing(@t)\nPARAMS 2 p red DIALECT 2",
         "@n:[(1 +inf] | @n>=1e3\nSORTBY f DESC LIMIT 0 5 RETURN 4 n $.t AS u DIALECT 2",
         "@v:[VECTOR_RANGE 9 $p]=>{$YIELD_DISTANCE_AS: d}\nSORTBY d PARAMS 2 p abcd DIALECT 2",
+        "@g:[1 2.5 $p km] | -@g:[-180,90,inf,ft]\nSORTBY g PARAMS 2 p 60 DIALECT 2",
+        "%dig% | @f:%%$p%% %%%-1.5e+3%%%\nWITHSCORES PARAMS 2 p è DIALECT 2",
         "*=>[KNN 1 @v $p AS d]\nPARAMS 2 p dcba DIALECT 2",
     ];
     let both = |query| {

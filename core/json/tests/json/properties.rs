@@ -161,3 +161,19 @@ fn paths_read_and_change_the_same_values_as_in_a_tree() {
     }
     assert!(matched > SEEDS / 10, "only {matched} paths have several matches");
 }
+
+/// Many patterns take turns, so a search cannot keep all of them.
+#[test]
+fn a_pattern_of_letters_finds_what_a_string_contains() {
+    for seed in 0..SEEDS / 10 {
+        let dice = &mut Dice(seed);
+        let mut word = |most| -> String {
+            (0..dice.below(most)).map(|_| ['a', 'é', '"'][dice.below(3)]).collect()
+        };
+        let pairs: Vec<[String; 2]> = (0..30).map(|_| [word(8), word(4)]).collect();
+        let fitting = pairs.iter().filter(|[text, pattern]| text.contains(pattern));
+        let expected: Vec<String> = fitting.map(|pair| json!(pair).to_string()).collect();
+        let (found, _) = select("$[?(@[0] =~ @[1])]", &json!(pairs).to_string()).unwrap();
+        assert_eq!(found, expected, "seed {seed}");
+    }
+}

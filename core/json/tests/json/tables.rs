@@ -1,6 +1,6 @@
 //! Logs replay by these results, so none of them may change.
 
-use driftless_json::{Limit, Path};
+use driftless_json::{Limit, Path, Rules};
 
 use crate::{canonical, select};
 
@@ -63,7 +63,7 @@ fn an_error_names_its_place_and_its_cause() {
         $[::0] -> invalid path at offset 5: the step of a slice must be positive
         $[?(1)] -> invalid path at offset 5: expected a comparison
         $[?(@==[])] -> invalid path at offset 7: expected a path or a scalar value
-        $[?(@=~'a')] -> invalid path at offset 7: regular expressions (=~) are not supported
+        $[?(@=~/a/)] -> invalid path at offset 7: expected a path or a scalar value
         $[?(@] -> invalid path at offset 5: expected ')'
         $[?@[?@[?@[?@[?@]]]]] -> invalid path at offset 15: filters and parentheses nest too deeply",
         |path| Path::parse(path.as_bytes()).unwrap_err().to_string(),
@@ -117,4 +117,64 @@ fn steps_grow_in_proportion_to_the_document() {
         let [small, large] = [1_000, 10_000].map(|rows| select(path, &document(rows)).unwrap().1);
         assert!((9 * small..=11 * small).contains(&large), "{path}: {small} and {large}");
     }
+}
+
+#[test]
+fn a_pattern_has_fixed_matches() {
+    let text = r#"{"p":"b","v":["abc","ABC","a.c","é1","x\ny",5,["b"],{"k":"ab","p":"^a"}]}"#;
+    check(
+        r#"@ =~ "b" -> "abc"
+        @=~'^a.c$' -> "abc" "a.c"
+        @=~'(?i)^[a-c]+$' -> "abc" "ABC"
+        @=~'a\\.c' -> "a.c"
+        @=~'^\\w\\d$' -> "é1"
+        @=~'\\p{Lu}' -> "ABC"
+        @=~'x.y' ->
+        @=~'5' || @=~5 ->
+        @=~$.p -> "abc"
+        @.k=~@.p -> {"k":"ab","p":"^a"}
+        @.*=~'^b' -> ["b"]
+        @=~'(' -> the pattern of =~ is no valid regular expression
+        @=~'(?=a)' -> the pattern of =~ is no valid regular expression
+        @=~'(a{999}){999}' -> the pattern of =~ is too large
+        @=~'\\w{99}' -> the pattern of =~ is too large"#,
+        |filter| match select(&format!("$.v[?({filter})]"), text) {
+            Ok((matches, _)) => matches.join(" "),
+            Err(limit) => limit.to_string(),
+        },
+    );
+}
+
+/// These counts depend on the versions of the libraries, and on their tables of Unicode.
+#[test]
+fn a_pattern_has_fixed_steps() {
+    check(
+        r"ab|c -> 0
+        ^(a+)+$ -> 0
+        \\w\\d\\s\\pL -> 0
+        (?i)[^\\W]{2,5} -> 0",
+        |pattern| select(&format!("$[?(@=~'{pattern}')]"), r#"["ab","c"]"#).unwrap().1.to_string(),
+    );
+}
+
+#[test]
+fn the_work_of_a_pattern_is_bounded() {
+    let outcome = |pattern: &str, letters: usize| {
+        let text = format!(r#"["{}!"]"#, "a".repeat(letters));
+        select(&format!("$[?(@=~'{pattern}')]"), &text).map(|(matches, _)| matches.len())
+    };
+    assert_eq!(outcome("^(a+)+$", 100_000), Ok(0), "nothing backtracks");
+    assert_eq!(outcome("a{1000}b", 100_000), Err(Limit::Steps));
+    assert_eq!(outcome(&format!("(?i){}", r"[\\S]".repeat(99)), 0), Err(Limit::Steps));
+    assert_eq!(outcome(&"b".repeat(4_096), 0), Ok(0));
+    assert_eq!(outcome(&"b".repeat(4_097), 0), Err(Limit::PatternSize));
+    let nested = |levels| "(".repeat(levels) + &")".repeat(levels);
+    assert_eq!(outcome(&nested(32), 0), Ok(1));
+    assert_eq!(outcome(&nested(33), 0), Err(Limit::PatternSyntax));
+}
+
+#[test]
+fn earlier_logs_have_no_patterns() {
+    let error = Path::parse_by(Rules::Earlier, b"$[?(@=~'a')]").unwrap_err().to_string();
+    assert_eq!(error, "invalid path at offset 7: regular expressions (=~) are not supported");
 }

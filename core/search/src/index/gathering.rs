@@ -51,6 +51,10 @@ impl Gathering {
                 self.found.entry(record::number(id, record::ordered(*number))).or_default();
                 false
             }
+            Searchable::Point(code) => {
+                self.found.entry(record::number(id, *code)).or_default();
+                false
+            }
             Searchable::Missing => {
                 self.found.entry(record::missing(id).into()).or_default();
                 false
@@ -99,7 +103,8 @@ impl Gathering {
         let field = definition.field(id);
         let mut rest = tags[self.offset..].split(|byte| Some(*byte) == separator);
         let tag = rest.next().expect("a split has a first part");
-        let term = fold_tag(field, &text::decode(tag.trim_ascii()));
+        let trimmed = if separator.is_some() { tag.trim_ascii() } else { tag };
+        let term = fold_tag(field, &text::decode(trimmed));
         if !term.is_empty() || field.flags.index_empty {
             self.found.entry(record::term(id, &term)).or_default().push(0);
         }

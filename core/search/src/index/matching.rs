@@ -11,6 +11,7 @@ use core::ops::{Range, RangeInclusive};
 use crate::analysis::values_of;
 use crate::error::Error;
 use crate::field::FieldId;
+use crate::globe::{Circle, Point};
 use crate::index::record::{self, Posting};
 use crate::index::{Document, Id, Reader, Records, SEEK_STEPS, VISIT_STEPS, sets};
 use crate::query::{Matching, Node, Phrase, Probe, Term};
@@ -24,11 +25,15 @@ const TERM_STEPS: usize = 256;
 /// The steps for finding the stem of a word, and the further ones for each of its bytes.
 const STEM_STEPS: usize = 512;
 const STEM_BYTE_STEPS: usize = 8;
+/// The steps for trying some edits of a fuzzy word, beside those for its bytes.
+const EDIT_STEPS: usize = 8;
 /// The steps for counting a position in a posting, and those for matching it in a phrase.
 const COUNT_STEPS: usize = 2;
 const PHRASE_STEPS: usize = 64;
 /// The steps for splitting a byte of a text into words.
 const TEXT_BYTE_STEPS: usize = 16;
+/// The steps for the distance of two points on the Earth.
+const POINT_STEPS: usize = 128;
 /// A distance takes a step for this many bytes of a vector.
 const VECTOR_BYTES_A_STEP: usize = 8;
 
@@ -83,6 +88,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
                 self.each_posting(*field, term, within, 0, |it| ids.push(it.id))?;
             }
             Node::Range(field, range) => ids = self.match_range(*field, range, within)?,
+            Node::Around(field, circle) => ids = self.match_circle(*field, *circle, within)?,
             Node::Missing(field) => {
                 ids = self.ids_at(self.index.ranks_with(&record::missing(*field)))?;
             }
@@ -212,6 +218,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             }
             Node::Tag(field, term) => size = self.candidates(*field, term)?.len(),
             Node::Range(field, range) => size = self.ranks_of_range(*field, range)?.len(),
+            Node::Around(field, it) => size = self.ranks_of_range(*field, &it.codes())?.len(),
             Node::Missing(field) => size = self.ranks_with(&record::missing(*field))?.len(),
             Node::All | Node::Not(_) | Node::Optional(_) => size = usize::MAX - 1,
             // Distances cost most, so they come last.
@@ -240,6 +247,24 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             ids.extend(entry.kept(field).any(is_inside).then_some(id));
         }
         Ok(ids)
+    }
+
+    /// Passes the points at the latitudes of a circle, and measures those of the candidates.
+    fn match_circle(
+        &mut self,
+        field: FieldId,
+        circle: Circle,
+        within: Within<'_>,
+    ) -> Result<Vec<Id>, Error> {
+        let ranks = self.ranks_of_range(field, &circle.codes())?;
+        self.spend(ranks.len() * (VISIT_STEPS + POINT_STEPS))?;
+        let is_candidate =
+            |id: Id| within.is_none_or(|candidates| candidates.binary_search(&id).is_ok());
+        let found = self.index.records.walk(ranks).filter(|record| {
+            is_candidate(record::id_at_end(record))
+                && circle.contains(Point::of_code(record::number_in(record)))
+        });
+        Ok(found.map(record::id_at_end).collect())
     }
 
     fn ranks_of_range(
@@ -352,6 +377,9 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             let run = self.first_run(ranks.clone())?;
             ranks.start = run.ranks.end;
             let word = record::term_in(&run.head);
+            if let Matching::Fuzzy(edits) = matching {
+                self.spend(3_usize.pow(edits.into()) * (EDIT_STEPS + word.len().min(text.len())))?;
+            }
             let fits = match matching {
                 Matching::Stem => self.stem(word)? == own_stem,
                 _ => term.fits(word),
@@ -381,7 +409,9 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             Matching::Exact => record::term(field, &term.text),
             Matching::Stem => record::terms_from(field, root_of(&self.stem(&term.text)?)),
             Matching::Prefix => record::terms_from(field, &term.text),
-            Matching::Suffix | Matching::Infix => record::terms_from(field, ""),
+            Matching::Suffix | Matching::Infix | Matching::Fuzzy(_) => {
+                record::terms_from(field, "")
+            }
         };
         self.ranks_with(&prefix)
     }

@@ -5,7 +5,7 @@
 //! | 0 | key, id | document that queries can find |
 //! | 1 | key, id | document that has failed |
 //! | 2 | time, id | document with a deadline |
-//! | 3 | field, [ordered] number, id | number of a document |
+//! | 3 | field, [ordered] number or code of a point, id | number or point of a document |
 //! | 4 | field, id | field with INDEXMISSING that a document lacks |
 //! | 5 | field, term, 255, id, positions | word or tag of a document |
 //! | 6 | id | number without a document |
@@ -65,6 +65,11 @@ pub(super) fn deadline(time: u64) -> Vec<u8> {
 
 pub(super) fn number(field: FieldId, ordered: u64) -> Vec<u8> {
     [&[NUMBER, field][..], &ordered.to_be_bytes()].concat()
+}
+
+/// What [`number`] has put into a record.
+pub(super) fn number_in(record: &[u8]) -> u64 {
+    u64::from_be_bytes(*record[2..].first_chunk().expect("the record is that of a number"))
 }
 
 pub(super) fn missing(field: FieldId) -> [u8; 2] {

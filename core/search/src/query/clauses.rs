@@ -7,19 +7,20 @@ use alloc::vec::Vec;
 
 use crate::analysis::fold_tag;
 use crate::error::{Error, invalid, quoted};
-use crate::field::FieldId;
+use crate::field::{FieldId, Kind};
+use crate::globe::{Circle, LONGITUDE, Point, WHOLE_LATITUDE, meters_in};
 use crate::index::ordered;
 use crate::query::parser::{Fields, Parsed, Parser, Stars, join};
-use crate::query::phrases::{lacks_empty, unescape};
+use crate::query::phrases::lacks_empty;
+use crate::query::tokens::{self, unescape};
 use crate::query::{Matching, Node, Term};
-use crate::text;
 
 /// Each before those that it begins with.
 const COMPARISONS: [&str; 6] = ["==", "!=", ">=", "<=", ">", "<"];
 
 impl<'p> Parser<'p> {
     /// Reads all that follows an `@`.
-    pub(super) fn clause(&mut self) -> Parsed {
+    pub(super) fn clause(&mut self, has_sign: bool) -> Parsed {
         let first = self.field()?;
         if self.is_modern()
             && let Some(operator) = COMPARISONS.into_iter().find(|it| self.take(it))
@@ -35,8 +36,11 @@ impl<'p> Parser<'p> {
             return self.tags(first);
         }
         if fields.len() == 1 && self.take("[") {
-            let is_vector = self.definition.field(first).shape().is_some();
-            let node = if is_vector { self.vector_range(first)? } else { self.range(first)? };
+            let node = match self.definition.field(first).kind {
+                Kind::Vector(_) => self.vector_range(first)?,
+                Kind::Geo => self.circle(first)?,
+                Kind::Text { .. } | Kind::Tag { .. } | Kind::Numeric => self.range(first)?,
+            };
             return self.expect("]").map(|()| Some(node));
         }
         fields.sort_unstable();
@@ -47,7 +51,7 @@ impl<'p> Parser<'p> {
         }
         let fields = Fields::from(fields);
         let outer = self.named.replace(fields.clone());
-        let operand = self.operand(&fields);
+        let operand = self.operand(&fields, has_sign);
         self.named = outer;
         operand
     }
@@ -95,7 +99,21 @@ impl<'p> Parser<'p> {
         while tags.is_empty() || self.take("|") {
             tags.push(Node::Tag(id, self.tag(id)?));
         }
-        self.expect("}").map(|()| join(tags, Node::Or))
+        self.expect("}")?;
+        if !self.is_modern() && self.has_word_as_alternative() {
+            return Err(invalid!(
+                "In dialect 1, a word behind `}} |` is ambiguous: put it between the braces, or the \
+                 tags in parentheses"
+            ));
+        }
+        Ok(join(tags, Node::Or))
+    }
+
+    /// Whether `| word` follows. Behind tags, dialect 1 of Redis takes that for one more tag.
+    fn has_word_as_alternative(&self) -> bool {
+        let Some(rest) = self.rest.trim_ascii_start().strip_prefix('|') else { return false };
+        let rest = rest.trim_ascii_start().trim_start_matches('*');
+        tokens::begins_word(rest) || !tokens::number_at(rest, false).is_empty()
     }
 
     fn tag(&mut self, id: FieldId) -> Result<Term, Error> {
@@ -103,38 +121,39 @@ impl<'p> Parser<'p> {
         let before = self.take("*");
         let tag = if let Some(quoted) = self.quoted()? {
             unescape(quoted)
-        } else if let Some(value) = self.parameter()? {
-            text::decode(value)
+        } else if let Some(value) = self.text_parameter()? {
+            value.into()
         } else {
             self.bare_tag()?
         };
         let stars = Stars { before, after: self.take("*") };
         let matching = self.wildcard(stars)?.unwrap_or(Matching::Exact);
         let field = self.definition.field(id);
-        // A space beside a star lies inside the tags that match.
-        let tag = if stars.before { &tag } else { tag.trim_ascii_start() };
-        let tag = if stars.after { tag } else { tag.trim_ascii_end() };
-        let text = fold_tag(field, tag);
+        let text = fold_tag(field, &tag);
         if text.is_empty() && !field.flags.index_empty {
             return Err(lacks_empty());
         }
         Ok(Term { text, matching })
     }
 
-    /// A tag without quotes. It may have spaces, the punctuation of a number, and the backtick,
-    /// which libraries do not escape.
+    /// A tag without quotes. It may have the punctuation of a number, and the backtick, which
+    /// libraries do not escape. Any white space between its words is one space.
     fn bare_tag(&mut self) -> Result<Cow<'p, str>, Error> {
         self.peek();
-        let mut is_escaped = false;
-        let end = self.rest.find(|letter: char| {
-            let is_syntax = letter.is_ascii_punctuation() && !"\\_-.`".contains(letter);
-            let ends = is_syntax && !is_escaped;
-            is_escaped = letter == '\\' && !is_escaped;
-            ends
-        });
-        let (tag, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        self.rest = rest;
-        if tag.is_empty() { Err(self.syntax_error()) } else { Ok(unescape(tag)) }
+        let ends = |letter: char| letter.is_ascii_punctuation() && !"_-.`".contains(letter);
+        let is_blank = |letter: char| letter.is_ascii_whitespace();
+        let (mut rest, behind) = tokens::split_before(self.rest, ends);
+        self.rest = behind;
+        let mut words = Vec::new();
+        while !rest.is_empty() {
+            let (word, later) = tokens::split_before(rest, is_blank);
+            words.push(unescape(word));
+            rest = later.trim_ascii_start();
+            // A space before a star lies inside the tags that match.
+            let ends_with_space = rest.is_empty() && !later.is_empty();
+            words.extend((ends_with_space && behind.starts_with('*')).then_some("".into()));
+        }
+        if words.is_empty() { Err(self.syntax_error()) } else { Ok(words.join(" ").into()) }
     }
 
     /// Reads `low high`, or one number. A `(` excludes its bound.
@@ -149,6 +168,22 @@ impl<'p> Parser<'p> {
         let excludes_high = self.take("(");
         let high = ordered(self.number()?);
         Ok(Node::Range(id, low + u64::from(excludes_low)..=high - u64::from(excludes_high)))
+    }
+
+    /// Reads `longitude latitude radius unit`.
+    fn circle(&mut self, id: FieldId) -> Result<Node, Error> {
+        let mut number = || self.number().inspect(|_| _ = self.take(","));
+        let center = Point { longitude: number()?, latitude: number()? };
+        let radius = number()?;
+        let unit = meters_in(self.value()?);
+        let unit = unit.ok_or_else(|| invalid!("Invalid GeoFilter unit: use m, km, ft or mi"))?;
+        if !(LONGITUDE.contains(center.longitude) && WHOLE_LATITUDE.contains(center.latitude)) {
+            return Err(invalid!("Invalid GeoFilter lat/lon: the longitude comes first"));
+        }
+        if radius <= 0.0 {
+            return Err(invalid!("Invalid GeoFilter radius: it must be above 0"));
+        }
+        Ok(Node::Around(id, Circle { center, radius: radius * unit }))
     }
 
     fn comparison(&mut self, id: FieldId, operator: &str) -> Result<Node, Error> {

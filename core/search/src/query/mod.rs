@@ -1,11 +1,12 @@
 //! A query, with its fields resolved and its parameters filled in.
 //!
-//! * `parser`: how parts combine, in both dialects.
-//! * `phrases`: words and phrases. `clauses`: tags and numbers. `vectors`: KNN and ranges.
+//! * `parser`: how parts combine, in both dialects. `tokens`: words, numbers and escapes.
+//! * `phrases`: words and phrases. `clauses`: tags, numbers and points. `vectors`: KNN and ranges.
 
 mod clauses;
 mod parser;
 mod phrases;
+mod tokens;
 mod vectors;
 
 use alloc::boxed::Box;
@@ -20,7 +21,9 @@ use driftless_json::{Path, Steps};
 use crate::definition::Definition;
 use crate::error::{Error, invalid, quoted};
 use crate::field::{FieldId, parse_path};
+use crate::globe::Circle;
 use crate::request::{Request, Returned};
+use crate::text;
 
 /// The steps for parsing a byte.
 const BYTE_STEPS: usize = 32;
@@ -55,6 +58,8 @@ pub(crate) enum Node {
     Tag(FieldId, Term),
     /// The bounds are [ordered bits](crate::index::ordered).
     Range(FieldId, RangeInclusive<u64>),
+    /// The documents with a point in the circle.
+    Around(FieldId, Circle),
     Missing(FieldId),
     /// The vectors within the radius of the probe at this position.
     Near(usize),
@@ -85,6 +90,8 @@ pub(crate) enum Matching {
     Prefix,
     Suffix,
     Infix,
+    /// All words within this Levenshtein distance.
+    Fuzzy(u8),
 }
 
 /// A vector from which distances are measured.
@@ -240,6 +247,7 @@ impl Term {
             Matching::Prefix => word.starts_with(&self.text),
             Matching::Suffix => word.ends_with(&self.text),
             Matching::Infix => word.contains(&self.text),
+            Matching::Fuzzy(edits) => text::is_near(word, &self.text, edits),
         }
     }
 }
@@ -263,6 +271,7 @@ impl Node {
             | Self::Not(_)
             | Self::Tag(..)
             | Self::Range(..)
+            | Self::Around(..)
             | Self::Missing(_)
             | Self::Near(_) => {}
         }

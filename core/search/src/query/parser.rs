@@ -5,7 +5,13 @@
 //! | `a b \| c (d)` | `((a b) \| c) (d)` | `(a b) \| (c (d))` |
 //! | `-a b` | `-(a b)` | `(-a) b` |
 //! | `-a -b`, `-a "b"` | `(-a) (-b)`, `(-a) "b"` | the same |
+//! | `~a -b` | `~(a -b)` | `(~a) (-b)` |
 //! | `@f:a b` | `@f:(a b)` | `(@f:a) b` |
+//! | `@f:a b*`, `@f:a %b%` | `(@f:a) b*`, `(@f:a) %b%` | `@f:(a b*)`, `@f:(a %b%)` |
+//! | `@f:a 5`, `@f:a $b` | `@f:(a 5)` | `@f:(a 5)`, `@f:(a $b)` |
+//!
+//! In dialect 2, Redis lets a `-` or `~` reach as far as the name of a field. That is a bug, by
+//! which `-@state:{deleted} b*` finds deleted keys. Here they take one part.
 //!
 //! Only dialect 2 has parameters, vectors and comparisons.
 //!
@@ -17,7 +23,7 @@ use alloc::boxed::Box;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::cell::Cell;
+use core::mem::{replace, take};
 
 use driftless_json::Steps;
 
@@ -25,13 +31,13 @@ use crate::definition::Definition;
 use crate::error::{Error, invalid, quoted, unsupported};
 use crate::field::FieldId;
 use crate::limits::{DEPTH_MAX, QUERY_BYTES_MAX, WILDCARDS_MAX};
-use crate::query::{BYTE_STEPS, Matching, Node, Probe, Query};
+use crate::query::{BYTE_STEPS, Matching, Node, Probe, Query, tokens};
 use crate::request::{Request, too_long};
 use crate::text;
 use crate::words::{check_weight, keyword, parse_number};
 
 /// The punctuation that has a meaning between words. All other only separates them.
-const SYNTAX: &str = "()|-~@\"*%$\\:{}[]";
+const SYNTAX: &str = "()|-~@\"*%$:{}[]";
 
 /// `None`: the part has only bare stop words, so its neighbours decide.
 pub(super) type Parsed = Result<Option<Node>, Error>;
@@ -47,6 +53,10 @@ pub(super) struct Parser<'p> {
     pub(super) probes: Vec<Probe>,
     /// The text fields whose operand is being read.
     pub(super) named: Option<Fields>,
+    /// Whether the present part lies behind a `-`, where words match without their stems.
+    pub(super) is_negated: bool,
+    /// Whether a `-` or `~` stands right before it.
+    has_sign: bool,
     steps: &'p mut Steps,
     /// The length of the whole text, and the same with the parameters so far.
     length: usize,
@@ -76,6 +86,8 @@ pub(super) fn parse<'a>(
         rest: &text,
         probes: Vec::new(),
         named: None,
+        is_negated: false,
+        has_sign: false,
         steps,
         length: text.len(),
         expanded: request.text.len(),
@@ -104,19 +116,25 @@ impl<'p> Parser<'p> {
         }
     }
 
-    /// One part, or else words in a row, which bind most tightly. In dialect 1, neither of the
-    /// first two is a stop word. In dialect 2, the second is a parameter.
+    /// One part of dialect 1, or else words in a row, which bind most tightly. None of them is a
+    /// stop word, only the first two may be numbers, and only the last may have attributes.
     fn run(&mut self, fields: &Fields) -> Parsed {
-        let count = Cell::new(0);
-        let joins = |it: &mut Self| {
-            let Some(word) = it.next_plain_word() else { return false };
-            match count.replace(count.get() + 1) {
-                1 if it.is_modern() => word.starts_with('$'),
-                0 | 1 => it.is_modern() || !it.definition.is_stop_word(&text::fold(word)),
-                _ => true,
+        let mut parts = Vec::new();
+        while let Some(word) = self.next_plain_word() {
+            let is_late_number = parts.len() >= 2 && self.is_number(word);
+            if is_late_number || self.definition.is_stop_word(&text::fold(word)) {
+                break;
             }
-        };
-        if joins(self) { self.all_of(joins, |it| it.part(fields)) } else { self.part(fields) }
+            let has_attributes = self.rest[word.len()..].trim_ascii_start().starts_with("=>");
+            parts.push(self.part(fields)?);
+            if has_attributes {
+                break;
+            }
+        }
+        if parts.is_empty() {
+            return self.part(fields);
+        }
+        Ok(join(parts.into_iter().flatten().collect(), Node::And))
     }
 
     fn any_of(&mut self, mut part: impl FnMut(&mut Self) -> Parsed) -> Parsed {
@@ -140,18 +158,29 @@ impl<'p> Parser<'p> {
     }
 
     /// What the name of a text field applies to.
-    pub(super) fn operand(&mut self, fields: &Fields) -> Parsed {
-        if self.is_modern() { self.run(fields) } else { self.any_of(|it| it.run(fields)) }
+    pub(super) fn operand(&mut self, fields: &Fields, has_sign: bool) -> Parsed {
+        if !self.is_modern() {
+            return self.any_of(|it| it.run(fields));
+        }
+        self.all_of(|it| !has_sign && it.continues_field(), |it| it.part(fields))
     }
 
-    /// What a `-` applies to.
-    fn negated(&mut self, fields: &Fields) -> Parsed {
-        let goes_on = |it: &mut Self| {
-            !it.is_modern()
-                && it.has_part()
-                && !(it.rest.starts_with(['-', '~', '"']) && text::number_at(it.rest).is_empty())
-        };
-        self.all_of(goes_on, |it| it.operand(fields))
+    /// What a `-` or `~` applies to. In dialect 1, that ends before one of the `ends`.
+    fn signed(&mut self, fields: &Fields, ends: &[char]) -> Parsed {
+        if self.is_modern() {
+            self.has_sign = true;
+            return self.part(fields);
+        }
+        let goes_on =
+            |it: &mut Self| it.has_part() && (!it.rest.starts_with(ends) || it.has_number());
+        self.all_of(goes_on, |it| it.any_of(|it| it.run(fields)))
+    }
+
+    fn negation(&mut self, fields: &Fields) -> Parsed {
+        let outer = replace(&mut self.is_negated, true);
+        let negated = self.signed(fields, &['-', '~', '"'])?;
+        self.is_negated = outer;
+        Ok(negated.map(|node| Node::Not(Box::new(node))))
     }
 
     /// One part with its attributes. All recursion passes here.
@@ -169,22 +198,23 @@ impl<'p> Parser<'p> {
     }
 
     fn bare_part(&mut self, fields: &Fields) -> Parsed {
+        let has_sign = take(&mut self.has_sign);
         if !self.has_part() {
             Err(self.syntax_error())
         } else if self.take("(") {
             let inner = self.expression(fields)?;
             self.expect(")").map(|()| inner)
-        } else if !text::number_at(self.rest).is_empty() {
+        } else if self.has_number() {
             self.phrase(fields)
         } else if self.take("-") {
-            Ok(self.negated(fields)?.map(|node| Node::Not(Box::new(node))))
+            self.negation(fields)
         } else if self.take("~") {
-            Ok(self.part(fields)?.map(|node| Node::Optional(Box::new(node))))
+            Ok(self.signed(fields, &['~'])?.map(|node| Node::Optional(Box::new(node))))
         } else if self.is_modern() && self.named.is_some() && self.names_field() {
             // The outer field has no value, as after an empty variable in a template.
             Err(self.syntax_error())
         } else if self.take("@") {
-            self.clause()
+            self.clause(has_sign)
         } else if self.is_modern() && self.take("ismissing(") {
             self.missing().map(Some)
         } else {
@@ -234,16 +264,33 @@ impl<'p> Parser<'p> {
         self.request.dialect >= 2
     }
 
-    /// The word, number or parameter that follows, as it is written, unless it has a `*`.
+    /// The word or number that follows, as it is written, unless it has a `*`.
     fn next_plain_word(&mut self) -> Option<&'p str> {
         self.has_part().then_some(())?;
-        let mut rest = &self.rest[text::number_at(self.rest).len()..];
-        if rest.len() == self.rest.len() {
-            rest = rest.strip_prefix('$').unwrap_or(rest);
-            text::take_word(&mut rest);
+        let mut ahead = self.rest;
+        tokens::take_number_or_word(&mut ahead, self.is_modern());
+        let word = &self.rest[..self.rest.len() - ahead.len()];
+        (!word.is_empty() && !ahead.starts_with('*')).then_some(word)
+    }
+
+    /// Whether a number, a parameter, or a word with `*` or `%` follows.
+    fn continues_field(&mut self) -> bool {
+        match self.next_plain_word() {
+            Some(word) => self.is_number(word),
+            None => {
+                let begins = |letter| "$*%".contains(letter) || text::begins_word(letter);
+                self.has_part() && (self.rest.starts_with(begins) || self.has_number())
+            }
         }
-        let word = &self.rest[..self.rest.len() - rest.len()];
-        (!word.is_empty() && !rest.starts_with('*')).then_some(word)
+    }
+
+    fn is_number(&self, word: &str) -> bool {
+        tokens::number_at(word, self.is_modern()) == word
+    }
+
+    /// Whether a number begins right here. Its sign is no operator.
+    pub(super) fn has_number(&self) -> bool {
+        !tokens::number_at(self.rest, self.is_modern()).is_empty()
     }
 
     fn names_field(&self) -> bool {
@@ -256,7 +303,8 @@ impl<'p> Parser<'p> {
             let Some(next) = self.peek().filter(|_| !self.rest.starts_with("=>")) else {
                 return false;
             };
-            if SYNTAX.contains(next) || text::begins_word(next) || self.has_single_quotes() {
+            let begins_text = tokens::begins_word(self.rest) || self.has_number();
+            if SYNTAX.contains(next) || begins_text || self.has_single_quotes() {
                 return next != ')' && next != '|';
             }
             if next.is_ascii() {
@@ -264,7 +312,7 @@ impl<'p> Parser<'p> {
                 continue;
             }
             let behind = self.rest.trim_start_matches(text::is_foreign_separator);
-            if !behind.starts_with(text::begins_word) {
+            if !tokens::begins_word(behind) {
                 return true;
             }
             self.rest = behind;
@@ -296,16 +344,21 @@ impl<'p> Parser<'p> {
 
     /// A word that begins right here, as it is written.
     pub(super) fn name(&mut self) -> Result<Cow<'p, str>, Error> {
-        let name = text::take_word(&mut self.rest);
+        let name = tokens::take_word(&mut self.rest);
         if name.is_empty() { Err(self.syntax_error()) } else { Ok(name) }
     }
 
     /// The value of a parameter, if one follows.
-    pub(super) fn parameter(&mut self) -> Result<Option<&'p [u8]>, Error> {
+    fn parameter(&mut self) -> Result<Option<&'p [u8]>, Error> {
         self.parameter_costing(BYTE_STEPS)
     }
 
-    /// The same, if reading a byte of the value takes these steps.
+    /// The same as a word or a tag, without its escapes.
+    pub(super) fn text_parameter(&mut self) -> Result<Option<String>, Error> {
+        Ok(self.parameter()?.map(|value| tokens::unescape(&text::decode(value)).into_owned()))
+    }
+
+    /// The value of a parameter, if reading a byte of the value takes these steps.
     pub(super) fn parameter_costing(&mut self, steps: usize) -> Result<Option<&'p [u8]>, Error> {
         if !(self.is_modern() && self.take("$")) {
             return Ok(None);
@@ -337,9 +390,13 @@ impl<'p> Parser<'p> {
         Ok(value.as_bytes())
     }
 
+    /// A number or a parameter. Either may have a sign before it.
     pub(super) fn number(&mut self) -> Result<f64, Error> {
         let before = self.rest;
-        parse_number(self.value()?).ok_or_else(|| {
+        let is_negative = self.take("-");
+        self.take("+");
+        let number = parse_number(self.value()?);
+        number.map(|it| if is_negative { -it } else { it }).ok_or_else(|| {
             self.rest = before;
             self.syntax_error()
         })
@@ -347,11 +404,15 @@ impl<'p> Parser<'p> {
 
     /// How a word or a tag matches if it has these stars. `None` without any.
     pub(super) fn wildcard(&mut self, stars: Stars) -> Result<Option<Matching>, Error> {
-        self.wildcards += usize::from(stars.matching().is_some());
+        stars.matching().map(|matching| self.count_wildcard().map(|()| matching)).transpose()
+    }
+
+    pub(super) fn count_wildcard(&mut self) -> Result<(), Error> {
+        self.wildcards += 1;
         if self.wildcards > WILDCARDS_MAX {
-            return Err(invalid!("A query has at most {WILDCARDS_MAX} words with a `*`"));
+            return Err(invalid!("A query has at most {WILDCARDS_MAX} words with a `*` or `%`"));
         }
-        Ok(stars.matching())
+        Ok(())
     }
 
     pub(super) fn syntax_error(&self) -> Error {

@@ -14,16 +14,18 @@ use alloc::vec::Vec;
 
 use crate::error::{Error, invalid, unsupported};
 use crate::query::parser::{Fields, Parsed, Parser, Stars, join};
-use crate::query::{Matching, Node, Phrase, Term};
+use crate::query::{Matching, Node, Phrase, Term, tokens};
 use crate::text;
 
 const STAR_BESIDE_QUOTES: &str = "A `*` beside a quoted phrase";
+/// The most `%` on each side of a fuzzy word.
+const EDITS_MAX: u8 = 3;
 
 impl<'p> Parser<'p> {
     /// Reads a word, a quoted phrase, or the `*` of all documents.
     pub(super) fn phrase(&mut self, fields: &Fields) -> Parsed {
         if self.take("%") {
-            return Err(unsupported("Fuzzy matching with `%`"));
+            return self.fuzzy(fields).map(Some);
         }
         self.refuse_pattern()?;
         if let Some(quoted) = self.quoted()? {
@@ -43,18 +45,16 @@ impl<'p> Parser<'p> {
         if before && self.rest.starts_with('"') {
             return Err(unsupported(STAR_BESIDE_QUOTES));
         }
-        if before && !self.rest.starts_with(|letter| letter == '$' || text::begins_word(letter)) {
+        let has_word =
+            self.rest.starts_with('$') || tokens::begins_word(self.rest) || self.has_number();
+        if before && !has_word {
             return if self.named.is_some() {
                 Err(self.syntax_error())
             } else {
                 Ok(Some(Node::All))
             };
         }
-        let parameter = self.parameter()?;
-        let word = match parameter {
-            Some(value) => text::decode(value),
-            None => self.number_or_name()?,
-        };
+        let word = self.word()?;
         if word.is_empty() {
             return self.empty_text(fields).map(Some);
         }
@@ -63,9 +63,9 @@ impl<'p> Parser<'p> {
         self.take_adjacent("'");
         self.take_foreign_separators();
         let is_plain = self.wildcard(stars)?.is_none();
-        let has_escapes = matches!(word, Cow::Owned(_));
+        let is_bare = matches!(word, Cow::Borrowed(_));
         let word = text::fold(&word);
-        if is_plain && parameter.is_none() && !has_escapes && self.definition.is_stop_word(&word) {
+        if is_plain && is_bare && self.definition.is_stop_word(&word) {
             return Ok(None);
         }
         let mut node = self.either_meaning(&[word], stars, fields);
@@ -73,16 +73,35 @@ impl<'p> Parser<'p> {
             && phrase.terms.len() == 1
             && is_plain
             && !self.request.is_verbatim
+            && !self.is_negated
         {
             phrase.terms[0].matching = Matching::Stem;
         }
         Ok(Some(node))
     }
 
-    fn number_or_name(&mut self) -> Result<Cow<'p, str>, Error> {
-        let number = text::number_at(self.rest);
-        self.rest = &self.rest[number.len()..];
-        if number.is_empty() { self.name() } else { Ok(number.into()) }
+    /// Reads the rest of `%word%`. Each pair of `%` allows one edit.
+    fn fuzzy(&mut self, fields: &Fields) -> Result<Node, Error> {
+        let mut edits = 1;
+        while edits < EDITS_MAX && self.take("%") {
+            edits += 1;
+        }
+        let word = self.word()?;
+        (0..edits).try_for_each(|_| self.expect("%"))?;
+        self.count_wildcard()?;
+        let terms = vec![Term { text: text::fold(&word), matching: Matching::Fuzzy(edits) }];
+        Ok(Node::Phrase(Phrase { fields: fields.clone(), terms, with_stop_words: None }))
+    }
+
+    /// A word, a number or a parameter. It is borrowed if the query has it as it is.
+    fn word(&mut self) -> Result<Cow<'p, str>, Error> {
+        if let Some(value) = self.text_parameter()? {
+            return Ok(Cow::Owned(value));
+        }
+        self.peek();
+        let has_plus = self.is_modern();
+        let word = tokens::take_number_or_word(&mut self.rest, has_plus);
+        if word.is_empty() { Err(self.syntax_error()) } else { Ok(word) }
     }
 
     /// Takes the separators beyond ASCII that follow right here. Returns whether there are any.
@@ -104,13 +123,7 @@ impl<'p> Parser<'p> {
         if !self.take(quote) {
             return Ok(None);
         }
-        let mut is_escaped = false;
-        let end = self.rest.find(|letter| {
-            let ends = quote.starts_with(letter) && !is_escaped;
-            is_escaped = letter == '\\' && !is_escaped;
-            ends
-        });
-        let (quoted, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        let (quoted, rest) = tokens::split_before(self.rest, |letter| quote.starts_with(letter));
         self.rest = rest;
         self.expect(quote).map(|()| Some(quoted))
     }
@@ -159,19 +172,6 @@ fn terms_of(words: &[&str], stars: Stars) -> Vec<Term> {
         (!word.is_empty()).then(|| Term { text: (*word).into(), matching })
     };
     words.iter().enumerate().filter_map(term).collect()
-}
-
-/// A text without its backslashes.
-pub(super) fn unescape(text: &str) -> Cow<'_, str> {
-    if !text.contains('\\') {
-        return text.into();
-    }
-    let mut is_escaped = false;
-    let is_kept = |letter: &char| {
-        is_escaped = *letter == '\\' && !is_escaped;
-        !is_escaped
-    };
-    text.chars().filter(is_kept).collect()
 }
 
 pub(super) fn lacks_empty() -> Error {

@@ -10,20 +10,23 @@ use crate::{Dice, each_seed};
 
 const DEFINITIONS: [&str; 2] = [
     "PREFIX 1 k SCORE 0.5 STOPWORDS 1 y SCHEMA f TEXT WEIGHT 2 SORTABLE INDEXEMPTY t TAG \
-     SEPARATOR ; INDEXMISSING n NUMERIC v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC COSINE",
+     SEPARATOR ; INDEXMISSING n NUMERIC g GEO \
+     v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC COSINE",
     "ON JSON SCHEMA $.f AS f TEXT NOSTEM $..t[*] AS t TAG INDEXMISSING $.n AS n NUMERIC SORTABLE \
-     $.v AS v VECTOR HNSW 8 TYPE UINT8 DIM 2 M 4 DISTANCE_METRIC L2",
+     $.g[?(@=~',')] AS g GEO $.v AS v VECTOR HNSW 8 TYPE UINT8 DIM 2 M 4 DISTANCE_METRIC L2",
 ];
-const QUERIES: [&str; 6] = [
+const QUERIES: [&str; 8] = [
     r#"@f:(x | -"é x" ~*y*) e\-mail=>{$weight: 2;}"#,
     r#"@t:{x | *y | "é" | $p | a\ b*} -ismissing(@t)"#,
     "@n:[(1 +inf] | @n>=1e3 @n:[2]",
     "@v:[VECTOR_RANGE 9 $p]=>{$YIELD_DISTANCE_AS: d}",
     "(@f|f:$p* | x)=>[KNN 2 @v $p AS d]",
+    "@g:[1 -2.5 300 km] | -@g:[-180,90,inf,ft]",
+    "%é% | @f:%%$p%% %%%-1.5e+3%%%",
     "*",
 ];
 const TOKENS: &str = r#"( ) | - ~ @ " * % $ \ : { } [ ] => , ; ' w' < = @f: @t:{ @n:[ @v:[ $p x é İ
-    ς the ies 0 1 -1 inf 1e999 18446744073709551615 KNN AS ismissing("#;
+    ς the ies 0 1 -1 inf 1e999 18446744073709551615 KNN AS ismissing( @g:[ km + ."#;
 const OPTIONS: &str = "WITHSCORES SORTBY n DESC LIMIT 0 5 RETURN 5 f $..t AS t d";
 
 /// Removes, repeats, replaces or adds a few items.
@@ -51,9 +54,9 @@ fn token(dice: &mut Dice) -> Vec<u8> {
 fn fill(index: &mut Index, dice: &mut Dice) {
     let noise = dice.some(0, 9, token).concat();
     let documents = if index.definition().is_on_json {
-        [r#"{"f":["x é","y"],"t":["x",true],"n":[2,3],"v":[1,2]}"#, "[{}]"].map(json)
+        [r#"{"f":["x é","y"],"t":["x",true],"n":[2,3],"v":[1,2],"g":["1,-2"]}"#, "[{}]"].map(json)
     } else {
-        let sound = hash(&[("f", "é x y"), ("t", "x;é"), ("n", "2"), ("v", "ab")]);
+        let sound = hash(&[("f", "é x y"), ("t", "x;é"), ("n", "2"), ("v", "ab"), ("g", "1,-2")]);
         [sound, hash(&[("f", &noise), ("t", &noise)])]
     };
     for (key, document) in [b"k1", b"k2"].into_iter().zip(documents) {

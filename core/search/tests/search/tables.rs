@@ -59,6 +59,11 @@ fn dialect_1_binds_loosely() {
         z -x y -> xz yz z
         -x -y -> 0 z
         -x "y" -> y yz
+        ~x y -> 0 x xy xyz xz y yz z
+        z ~x -y -> xyz xz yz z
+        @g:y=>{$weight: 2} z -> xyz yz
+        @f:x z the y -> xyz
+        @f:x y* -> xy xyz
         -the "y" -> xy xyz y yz
         x the | y -> xy xyz
         @f:x -y -> x xz
@@ -93,6 +98,13 @@ fn dialect_2_binds_tightly() {
         @f:x y -> xy xyz
         @f:(x | y) -> x xy xyz xz
         @f:the $p ## PARAMS 2 p y ->
+        @f:x y* ->
+        @g:y *z ->
+        @f:(x) z* y -> xyz
+        @g:y %%%zzzz%%% ->
+        -@f:x y* -> y yz
+        -x $p ## PARAMS 2 p y -> y yz
+        ~x y* -> xy xyz y yz
         @f:-x @g:y -> y yz
         @g|f|g:(x y) -> xy xyz
         x, y; z! -> xyz
@@ -156,6 +168,15 @@ fn words_and_phrases() {
         *ears -> 2
         *ear ->
         *ear* -> 2
+        -walked -> 1 2 3 4
+        -walks -> 2 3 4
+        %dig% -> 1 2
+        %dgo% ->
+        %%DGO%% -> 1 2
+        @body:%cafe% -> 3
+        @title:%%%rainbow%%% -> 3
+        @title:%%rainbow%% ->
+        %$w% ## PARAMS 2 w bear -> 2
         $w* ## PARAMS 2 w BEA -> 2
         @body:"" -> 4
         @body:$empty -> 4"#,
@@ -176,6 +197,11 @@ fn tags_and_numbers() {
         @t:{a\@b\.c} -> 3
         @t:{"a@b.c"} -> 3
         @t:{$p} ## PARAMS 2 p a@b.c -> 3
+        @t:{$p} ## PARAMS 2 p a\@b\.c -> 3
+        @t:{$p*} ## PARAMS 2 p a\@ -> 3
+        @t:{dark   blue} -> 1
+        @t:{dark *} -> 1
+        @t:{" red"} ->
         @t:{""} -> 3
         ismissing(@t) -> 4
         @c:{Ab} -> 2
@@ -183,6 +209,7 @@ fn tags_and_numbers() {
         @n:[-2.5 10] -> 1 2 3
         @n:[(-2.5, (1e1] -> 3
         @n:[0] -> 3
+        @n:[-$p +$p] ## PARAMS 2 p 3 -> 2 3
         @n:[(-0 +inf] -> 1 4
         @n:[-inf (0] -> 2
         @n:[(inf inf] ->
@@ -252,7 +279,10 @@ fn a_wrong_query_is_refused_by_name() {
         @t>1 -> The field `t` is TAG, but is used as NUMERIC
         ismissing(@n) -> 'ismissing' requires field 'n' to be defined with 'INDEXMISSING'
         @c:{""} -> Use `INDEXEMPTY` in field creation in order to index and query for empty strings
-        %dog% -> Fuzzy matching with `%` is not supported
+        %dog -> Syntax error at offset 4: the query ends too early
+        %%dog% x -> Syntax error at offset 7 near x
+        %%%%dog%%%% -> Syntax error at offset 3 near %dog%%%%
+        %brown dog% -> Syntax error at offset 7 near dog%
         w'd?g' -> The wildcard pattern w'...' is not supported
         @t:{w'r?d'} -> The wildcard pattern w'...' is not supported
         "brown d"* -> A `*` beside a quoted phrase is not supported
@@ -303,7 +333,9 @@ fn definitions() {
         SCHEMA a TEXT sortable NUMERIC text TEXT -> a TEXT 1; sortable NUMERIC; text TEXT 1
         SCHEMA a TEXT NOSTEM text TEXT tag AS t NUMERIC -> a TEXT 1 NOSTEM; text TEXT 1; t NUMERIC
         SCHEMA a TEXT NOSTEM as AS as NUMERIC -> a TEXT 1 NOSTEM; as NUMERIC
-        SCHEMA a TEXT weight GEO -> The field type GEO is not supported
+        SCHEMA a TEXT weight GEOSHAPE -> The field type GEOSHAPE is not supported
+        ON JSON SCHEMA $[?(@=~'(')] TAG -> the pattern of =~ is no valid regular expression
+        ON JSON SCHEMA $[?(@=~'[a-z]{999}')] TAG -> The patterns of =~ are too large for a field of an index
         ON HASH -> No schema found
         SCHEMA -> Fields arguments are missing
         ON LIST SCHEMA a TAG -> Invalid rule type: LIST
@@ -312,7 +344,7 @@ fn definitions() {
         SCORE nan SCHEMA a TAG -> SCORE must be a number from 0 to 1000000
         SCHEMA a WORDS -> Invalid field type for field `a`
         SCHEMA a TAG NOSTEM -> Invalid field type for field `NOSTEM`
-        SCHEMA a GEO -> The field type GEO is not supported
+        SCHEMA a GEO INDEXMISSING SORTABLE -> a GEO SORTABLE INDEXMISSING
         SCHEMA a TEXT PHONETIC dm:en -> PHONETIC is not supported
         SCHEMA a TAG b AS a TEXT -> Duplicate field in schema - a
         SCHEMA a TAG SEPARATOR ab -> SEPARATOR must be one ASCII character
@@ -473,4 +505,138 @@ fn the_path_of_a_vector_asks_for_one_value() {
         let expected = "A path with several vectors is not supported";
         assert_eq!(refusal(path).as_deref(), Some(expected), "{path}");
     }
+}
+
+/// Each text is a key, a text and a tag.
+fn typed(texts: &[&'static str]) -> Index {
+    let documents = texts.iter().map(|text| (text, hash(&[("f", text), ("t", text)])));
+    index_of("SCHEMA f TEXT t TAG", documents)
+}
+
+#[test]
+fn default_dialect_keeps_each_condition() {
+    let document = |(key, f, t, n)| (key, hash(&[("f", f), ("g", "5"), ("t", t), ("n", n)]));
+    let documents = [
+        ("a", "horse", "own", "1"),
+        ("b", "pony", "own,deleted", "2"),
+        ("c", "horse thief", "own,private", "3"),
+        ("d", "horse", "foreign", "4"),
+    ];
+    let index = index_of("SCHEMA f TEXT g TEXT t TAG n NUMERIC", documents.map(document));
+    check(
+        "-@t:{deleted} -@t:{private} -> a d
+        @f:horse | @f:pony @t:{own} -> a b c
+        @f:horse | @f:pony @n:[2 3] -> b c
+        @f:horse -thief -> a d
+        @f:horse 5 ->
+        @f:horse thief 5 -> c
+        (@t:{deleted}) | thief -> b c
+        @t:{deleted} | @t:{private} -> b c
+        @t:{deleted} | thief -> In dialect 1, a word behind `} |` is ambiguous: put it between the braces, or the tags in parentheses",
+        |input| hits(&index, "NOCONTENT SORTBY n", input),
+    );
+}
+
+#[test]
+fn a_sign_belongs_to_its_number() {
+    let index = typed(&["gpt-3", "gpt-4", r"\-4", "49", r"\+49", "1e-5"]);
+    check(
+        r"gpt-4 ->
+        gpt-4 ## DIALECT 1 ->
+        gpt\-4 -> gpt-4
+        -4 -> \\-4
+        *-4 -> \\-4
+        gpt -(4) -> gpt-3
+        +49 -> \\+49
+        +49 ## DIALECT 1 -> 49
+        1e-5 -> 1e-5
+        @t:{gpt-4} -> gpt-4",
+        |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
+
+#[test]
+fn a_backslash_escapes_only_punctuation() {
+    let index = typed(&["x-y", r"x\-y", r"x\y", "xy", "y.x"]);
+    check(
+        r#"x\y -> x-y y.x
+        xy\ -> x\\y xy
+        @t:{$p} ## PARAMS 2 p x\-y -> x-y
+        @t:{$p} ## PARAMS 2 p x\\-y -> x\\-y
+        @t:{$p} ## PARAMS 2 p x\y -> x\\y
+        @t:{"x\y"} -> x\\y
+        @t:{x\\y} -> x\\y
+        @f:$p ## PARAMS 2 p y\.x -> y.x
+        @t:{x\y} -> Syntax error at offset 5 near \y}"#,
+        |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
+
+#[test]
+fn json_keeps_the_spaces_of_a_tag_and_null_is_not_missing() {
+    let documents = [r#"{"t":"x"}"#, r#"{"t":" x"}"#, r#"{"t":null}"#, r#"{"t":[]}"#, "{}"];
+    let definition = "ON JSON SCHEMA $.t AS t TAG INDEXMISSING $.t AS u TAG SEPARATOR ,";
+    let index =
+        index_of(definition, ["1", "2", "3", "4", "5"].into_iter().zip(documents.map(json)));
+    check(
+        r#"@t:{x} -> 1
+        @t:{" x"} -> 2
+        @u:{x} -> 1 2
+        ismissing(@t) -> 5"#,
+        |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
+
+#[test]
+fn points_within_a_radius() {
+    // Redis measures 166,274.15 m from Palermo to Catania.
+    let places = [
+        ("catania", "15.087269, 37.502669"),
+        ("east", "180,0"),
+        ("north", "10 85.05112878"),
+        ("palermo", "13.361389,38.115556"),
+        ("west", "-179.999,0"),
+    ];
+    let index = index_of("SCHEMA g GEO", places.map(|(key, point)| (key, hash(&[("g", point)]))));
+    check(
+        "@g:[13.361389 38.115556 1 m] -> palermo
+        @g:[13.361389 38.115556 166.273 km] -> palermo
+        @g:[13.361389,38.115556,166.275,KM] ## DIALECT 1 -> catania palermo
+        @g:[$x $y 104 $u] ## PARAMS 6 x 13.361389 y 38.115556 u mi -> catania palermo
+        @g:[-180 0 400 ft] -> east west
+        @g:[-170 89 700 km] -> north
+        -@g:[14 38 200 km] @g:[0 0 inf m] -> east north west
+        @g:[14 38 200 km] ## SORTBY g -> palermo catania
+        @g:[181 0 1 m] -> Invalid GeoFilter lat/lon: the longitude comes first
+        @g:[0 0 0 m] -> Invalid GeoFilter radius: it must be above 0
+        @g:[0 0 1 yd] -> Invalid GeoFilter unit: use m, km, ft or mi
+        @g:[0 0] -> Syntax error at offset 7 near ]
+        @g:{x} -> The field `g` is GEO, but is used as TAG",
+        |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
+
+#[test]
+fn a_point_is_a_string_with_two_numbers() {
+    check(
+        r#"["1,2",null,"-3.5 4e1"] ->
+        [1,2] -> field `g`: `1` is not a string
+        "1,86" -> field `g`: `"1,86"` is not a longitude and latitude
+        "1," -> field `g`: `"1,"` is not a longitude and latitude
+        "1,2,3" -> field `g`: `"1,2,3"` is not a longitude and latitude
+        "nan,2" -> field `g`: `"nan,2"` is not a longitude and latitude"#,
+        |input| {
+            let index = index_of("ON JSON SCHEMA $ AS g GEO", [("k", json(input))]);
+            failure(&index).unwrap_or_default()
+        },
+    );
+}
+
+#[test]
+fn the_path_of_a_field_may_have_a_pattern() {
+    let definition = "ON JSON SCHEMA $[?(@.k=~'^c')].v AS t TAG $.g GEO $[?(@=='=~')] TAG";
+    let index = index_of(definition, [("k", json(r#"[{"k":"cat","v":"x"},{"k":"a","v":"y"}]"#))]);
+    check("@t:{x} -> k\n@t:{y} ->", |input| hits(&index, "NOCONTENT", input));
+    let are_new: Vec<_> = index.definition().fields.iter().map(Field::is_of_0_8).collect();
+    assert_eq!(are_new, [true, true, false]);
 }

@@ -101,6 +101,7 @@ fn paths_and_trims_are_those_of_redis_but_earlier_logs_replay_as_they_ran() {
         "{start}
          JSON.SET d $.c++ 2 -> -ERR invalid path at offset 3: expected '.' or '['
          JSON.GET d $.log[-5] -> $2 []
+         JSON.DEL d $[?(@=~$.p)] -> -ERR invalid path at offset 7: regular expressions (=~) are not supported
          JSON.DEL d $.log[-5] -> :0
          JSON.ARRTRIM d $.log 0 -4 -> *1 :0"
     );

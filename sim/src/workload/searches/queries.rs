@@ -15,10 +15,13 @@ pub(super) fn create(name: &str, chance: &mut Chance) -> Command {
     let numeric = pick(chance, &["NUMERIC", "NUMERIC SORTABLE"]);
     let algorithm = pick(chance, &["FLAT", "HNSW"]);
     let vector = format!("VECTOR {algorithm} 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2");
-    let fields = [("t", "TAG"), ("n", numeric), ("w", "TEXT NOSTEM"), ("v", &vector)];
-    let schema = fields.map(|(field, kind)| {
+    let mut fields = vec![("t", "TAG"), ("n", numeric), ("w", "TEXT NOSTEM"), ("v", &vector)];
+    // A cluster below the level of release 0.8 refuses this field.
+    fields.extend(chance.chance(2, 3).then_some(("g", "GEO")));
+    let schema = fields.into_iter().map(|(field, kind)| {
         if is_on_json { format!("$.{field} AS {field} {kind}") } else { format!("{field} {kind}") }
     });
+    let schema: Vec<_> = schema.collect();
     let on = if is_on_json { "JSON" } else { "HASH" };
     words(&format!("FT.CREATE {name} ON {on} PREFIX {prefixes} SCHEMA {}", schema.join(" ")))
 }
@@ -52,12 +55,16 @@ pub(super) fn search(name: &str, chance: &mut Chance) -> Command {
 fn filter(chance: &mut Chance, depth: usize) -> String {
     match chance.index(if depth == 0 { 3 } else { 7 }) {
         0 => format!("@t:{{{}}}", pick(chance, &["x", "y", "Z", "x|y", "y | z"])),
+        1 if chance.chance(1, 3) => {
+            let [east, north] = vector(chance);
+            format!("@g:[{east} {north} {} km]", pick(chance, &["50", "130", "235"]))
+        }
         1 => {
             let from = pick(chance, &["-inf", "0", "(0", "1", "(1.5"]);
             format!("@n:[{from} {}]", pick(chance, &["+inf", "2", "(2", "3", "(4"]))
         }
         2 => {
-            let words = ["red", "rose", "blue", "re*", "ro*"];
+            let words = ["red", "rose", "blue", "re*", "ro*", "%rod%", "%%bleu%%"];
             let phrases = [r#""red rose""#, r#""rose red""#, r#""the red""#, r#""the""#];
             let field = pick(chance, &["", "@w:"]);
             format!("{field}{}", pick(chance, &[&words[..], &phrases].concat()))

@@ -13,6 +13,7 @@ use crate::workload::modelled::MOST_STEPS;
 const HASH_TAGS: [&str; 4] = ["x", "y", "z", "w"];
 const TEXTS: [&str; 6] =
     ["red", "Red rose", "rose, the red", "blue reed", "red blue rose", "rose rose road"];
+const POINTS: [&str; 6] = ["0,0", "0,1", "1,1", "2,1", "2,3", "3,2"];
 const NUMBERS: [&str; 8] = ["0", "1", "1", "2", "2", "3", "-1", "2.5"];
 
 /// What the writes of a run may do.
@@ -106,6 +107,7 @@ fn fields(chance: &mut Chance) -> Command {
         ["n".into(), number.into()],
         ["w".into(), pick(chance, &TEXTS).into()],
         ["v".into(), vector],
+        ["g".into(), pick(chance, &POINTS).into()],
     ];
     all.retain(|_| chance.chance(3, 4));
     all.push(["other".into(), "o".repeat(chance.index(80)).into()]);
@@ -120,6 +122,7 @@ fn json(chance: &mut Chance) -> Vec<u8> {
         format!(r#""t":{tags}"#),
         format!(r#""n":{number}"#),
         format!(r#""w":"{}""#, pick(chance, &TEXTS)),
+        format!(r#""g":["{}","{}"]"#, pick(chance, &POINTS), pick(chance, &POINTS)),
         if chance.chance(1, 24) { format!(r#""v":[{x}]"#) } else { format!(r#""v":[{x},{y}]"#) },
     ];
     members.retain(|_| chance.chance(5, 6));

@@ -3,7 +3,7 @@
 use driftless_search::stem;
 
 use crate::Dice;
-use crate::model::item::{Item, TAGS, TEXTS, WORDS, small};
+use crate::model::item::{Item, TAGS, TEXTS, WORDS, place, small};
 
 #[derive(Debug)]
 pub(super) enum Filter {
@@ -23,15 +23,19 @@ pub(super) enum Filter {
     Range(i16, i16),
     /// Within this distance of the origin.
     Near(i16),
+    /// Within this many kilometers of a longitude and a latitude.
+    Around([i16; 2], u32),
 }
 
 #[derive(Debug)]
 pub(super) enum Pattern {
     Word(&'static str),
+    Negated(&'static str),
     Quoted(Vec<&'static str>),
     Prefix(&'static str),
     Suffix(&'static str),
     Infix(&'static str),
+    Fuzzy(&'static str, usize),
 }
 
 impl Pattern {
@@ -42,11 +46,12 @@ impl Pattern {
 
     fn text(&self) -> String {
         match self {
-            Self::Word(word) => (*word).into(),
+            Self::Word(word) | Self::Negated(word) => (*word).into(),
             Self::Quoted(words) => format!("\"{}\"", words.join(" ")),
             Self::Prefix(part) => format!("{part}*"),
             Self::Suffix(part) => format!("*{part}"),
             Self::Infix(part) => format!("*{part}*"),
+            Self::Fuzzy(word, edits) => format!("{0}{word}{0}", "%".repeat(*edits)),
         }
     }
 
@@ -54,14 +59,39 @@ impl Pattern {
     fn count(&self, words: &[&str], has_stems: bool) -> usize {
         let fits = |at: &usize| match self {
             Self::Word(word) if has_stems => stem(word) == stem(words[*at]),
-            Self::Word(word) => *word == words[*at],
+            Self::Word(word) | Self::Negated(word) => *word == words[*at],
             Self::Quoted(phrase) => words[*at..].starts_with(phrase),
             Self::Prefix(part) => words[*at].starts_with(part),
             Self::Suffix(part) => words[*at].ends_with(part),
             Self::Infix(part) => words[*at].contains(part),
+            Self::Fuzzy(word, edits) => levenshtein(word, words[*at]) <= *edits,
         };
         (0..words.len()).filter(fits).count()
     }
+}
+
+/// The distance of two words, by the table of all their prefixes.
+fn levenshtein(one: &str, other: &str) -> usize {
+    let mut row: Vec<usize> = (0..=other.chars().count()).collect();
+    for own in one.chars() {
+        let above = row.clone();
+        row[0] += 1;
+        for (at, theirs) in other.chars().enumerate() {
+            let replaced = above[at] + usize::from(own != theirs);
+            row[at + 1] = replaced.min(above[at + 1] + 1).min(row[at] + 1);
+        }
+    }
+    row[row.len() - 1]
+}
+
+/// The distance of two places, by the angle between their vectors.
+fn kilometers(one: [i16; 2], other: [i16; 2]) -> f64 {
+    let [one, other] = [one, other].map(|place| {
+        let [east, north] = place.map(|degrees| f64::from(degrees).to_radians());
+        [north.cos() * east.cos(), north.cos() * east.sin(), north.sin()]
+    });
+    let cosine: f64 = one.iter().zip(other).map(|(own, theirs)| own * theirs).sum();
+    6_372.8 * cosine.clamp(-1.0, 1.0).acos()
 }
 
 impl Filter {
@@ -69,7 +99,7 @@ impl Filter {
         let part = |dice: &mut Dice| Self::new(dice, levels - 1);
         let word = |dice: &mut Dice| dice.pick(&WORDS[..WORDS.len() - 1]);
         let field = dice.pick(&[None, None, Some(0), Some(1)]);
-        match dice.below(if levels == 0 { 11 } else { 24 }) {
+        match dice.below(if levels == 0 { 13 } else { 26 }) {
             0 | 1 => Self::Text(field, Pattern::Word(word(dice))),
             2 => Self::Text(field, Pattern::Quoted(dice.some(1, 3, word))),
             3 => Self::Text(field, Pattern::wildcard(dice)),
@@ -80,12 +110,30 @@ impl Filter {
             8 => Self::Range(small(dice), small(dice) + 2),
             9 => Self::Near(small(dice) + 5),
             10 => Self::All,
-            11..15 => Self::And(dice.some(2, 3, part)),
-            15 | 16 => Self::And(vec![part(dice), Self::Owner(dice.below(100))]),
-            17..20 => Self::Or(dice.some(2, 4, part)),
-            20 | 21 => Self::Not(part(dice).into()),
-            22 => Self::Optional(part(dice).into()),
+            11 => {
+                let typed = dice.pick(&["wlak", "walkin", "citys", "ete", "èté", "dg", "d"]);
+                Self::Text(field, Pattern::Fuzzy(typed, 1 + dice.below(3)))
+            }
+            12 => Self::Around(place(dice), dice.pick(&[1, 2_500, 7_000, 15_000, 30_000])),
+            13..17 => Self::And(dice.some(2, 3, part)),
+            17 | 18 => Self::And(vec![part(dice), Self::Owner(dice.below(100))]),
+            19..22 => Self::Or(dice.some(2, 4, part)),
+            22 | 23 => Self::Not(part(dice).without_stems().into()),
+            24 => Self::Optional(part(dice).into()),
             _ => Self::Heavy(Self::And(dice.some(2, 2, part)).into()),
+        }
+    }
+
+    /// Behind a `-`, a word matches only as it is written.
+    fn without_stems(self) -> Self {
+        let each = |parts: Vec<Self>| parts.into_iter().map(Self::without_stems).collect();
+        match self {
+            Self::And(parts) => Self::And(each(parts)),
+            Self::Or(parts) => Self::Or(each(parts)),
+            Self::Optional(part) => Self::Optional(part.without_stems().into()),
+            Self::Heavy(part) => Self::Heavy(part.without_stems().into()),
+            Self::Text(field, Pattern::Word(word)) => Self::Text(field, Pattern::Negated(word)),
+            other => other,
         }
     }
 
@@ -106,6 +154,7 @@ impl Filter {
             Self::Missing => "ismissing(@t)".into(),
             Self::Range(low, high) => format!("@n:[({low} {high}]"),
             Self::Near(radius) => format!("@v:[VECTOR_RANGE {radius} $origin]"),
+            Self::Around([east, north], radius) => format!("@g:[{east} {north} {radius} km]"),
         };
         format!("({inner})")
     }
@@ -123,6 +172,9 @@ impl Filter {
             Self::Missing => item.tags.is_empty(),
             Self::Range(low, high) => item.numbers.iter().any(|it| low < it && it <= high),
             Self::Near(radius) => item.distance([0, 0]).is_some_and(|it| it <= *radius),
+            Self::Around(center, radius) => {
+                item.places.iter().any(|it| kilometers(*center, *it) <= f64::from(*radius))
+            }
         }
     }
 

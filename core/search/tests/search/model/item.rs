@@ -19,6 +19,7 @@ pub(super) fn definition(is_on_json: bool) -> String {
         ("t", "TAG INDEXMISSING"),
         ("owner", "TAG"),
         ("n", "NUMERIC"),
+        ("g", "GEO"),
         ("v", "VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"),
     ];
     let (kind, root) = if is_on_json { ("JSON", "$.") } else { ("HASH", "") };
@@ -26,7 +27,7 @@ pub(super) fn definition(is_on_json: bool) -> String {
     format!("ON {kind} SCORE {SCORE} SCHEMA {}", fields.join(" "))
 }
 
-/// A document. Only one in JSON has several values in a text or a number.
+/// A document. Only one in JSON has several values in a text, a number or a place.
 #[derive(Clone, Debug)]
 pub(super) struct Item {
     pub(super) version: u64,
@@ -36,6 +37,7 @@ pub(super) struct Item {
     /// A rare tag.
     pub(super) owner: usize,
     pub(super) numbers: Vec<i16>,
+    pub(super) places: Vec<[i16; 2]>,
     pub(super) vector: Option<[i16; 2]>,
     pub(super) is_broken: bool,
     pub(super) deadline: Option<u64>,
@@ -44,6 +46,11 @@ pub(super) struct Item {
 
 pub(super) fn small(dice: &mut Dice) -> i16 {
     i16::try_from(dice.below(9)).unwrap() - 4
+}
+
+/// A longitude and a latitude. Some lie on the date line, or near a pole.
+pub(super) fn place(dice: &mut Dice) -> [i16; 2] {
+    [45 * small(dice), 21 * small(dice)]
 }
 
 impl Item {
@@ -60,6 +67,7 @@ impl Item {
             tags: dice.some(0, 3, |dice| dice.pick(&TAGS)),
             owner: dice.below(100),
             numbers: dice.some(0, most, small),
+            places: dice.some(0, most, place),
             vector: (!dice.one_in(5)).then(|| [small(dice), small(dice)]),
             is_broken: dice.one_in(15),
             deadline: dice.one_in(5).then(|| dice.pick(&[0, NOW, NOW + 1, u64::MAX])),
@@ -106,6 +114,7 @@ impl Item {
             ("t", self.tags.iter().map(|tag| tag.to_uppercase()).collect()),
             ("owner", vec![self.owner.to_string()]),
             ("n", self.numbers.iter().map(i16::to_string).collect()),
+            ("g", self.places.iter().map(|[east, north]| format!("{east},{north}")).collect()),
         ];
         if self.is_broken {
             fields[4].1 = vec!["true".into()];

@@ -6,11 +6,10 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use driftless_search::globe::{FINEST, LATITUDE, LONGITUDE, Point, RADIANS_A_DEGREE, RADIUS};
 use libm::{cos, sqrt};
 
-use crate::command::sorted_sets::geo::globe::{
-    Cell, FINEST, LATITUDE, LONGITUDE, Point, RADIANS_A_DEGREE, RADIUS,
-};
+use crate::command::sorted_sets::geo::cells::Cell;
 
 /// Half the equator of the Web Mercator projection, in meters.
 const HALF_EQUATOR: f64 = 20_037_726.37;
@@ -63,12 +62,12 @@ impl Area {
             passes(east, LONGITUDE.degrees(cell.east, cell.bits), &longitudes)
                 || passes(north, LATITUDE.degrees(cell.north, cell.bits), &latitudes)
         };
-        let mut middle = self.center.cell(self.bits());
+        let mut middle = Cell::of(self.center, self.bits());
         let mut sides = AROUND[1..5].iter();
         if middle.bits > 1
             && !sides.all(|&(east, north)| passes(middle.moved(east, north), east, north))
         {
-            middle = self.center.cell(middle.bits - 1);
+            middle = Cell::of(self.center, middle.bits - 1);
         }
         let mut cells = Vec::new();
         for (east, north) in AROUND {

@@ -2,7 +2,7 @@
 //! scores are the same geohashes of 52 bits as in Redis.
 
 mod area;
-mod globe;
+mod cells;
 mod polygon;
 mod search;
 
@@ -10,10 +10,12 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use driftless_search::globe::{FINEST, Point, meters_in};
+
 use crate::command::eventual::{Merging, Reason};
 use crate::command::run::{Apply, Done, Run, View};
 use crate::command::sorted_sets::MEMBER;
-use crate::command::sorted_sets::geo::globe::{FINEST, Point};
+use crate::command::sorted_sets::geo::cells::{Cell, point_at, text_of};
 use crate::command::sorted_sets::geo::search::{Syntax, read, write};
 use crate::command::sorted_sets::members::{Options, add_and_reply};
 use crate::command::sorted_sets::score::{parse_score, put_score};
@@ -52,8 +54,6 @@ const UNIT: Argument = Argument::one_of(
         Argument::word("mi", "MI"),
     ],
 );
-/// Meters in each [`UNIT`].
-const METERS: [f64; 4] = [1.0, 1000.0, 0.3048, 1609.34];
 const FROM: Argument = Argument::one_of(
     "from",
     &[
@@ -226,9 +226,7 @@ fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point, Wrong> {
 
 /// The meters in a unit.
 fn parse_unit(word: &[u8]) -> Result<f64, &'static str> {
-    let is_named = |unit: &Argument| word.eq_ignore_ascii_case(unit.name.as_bytes());
-    let place = UNIT.arguments.iter().position(is_named);
-    place.map(|at| METERS[at]).ok_or("ERR unsupported unit provided. please use M, KM, FT, MI")
+    meters_in(word).ok_or("ERR unsupported unit provided. please use M, KM, FT, MI")
 }
 
 fn put_point(point: Point, reply: &mut Reply<'_>) {
@@ -244,7 +242,7 @@ fn put_distance(distance: f64, reply: &mut Reply<'_>) {
 }
 
 fn point_of(set: Option<Items<'_>>, member: &[u8]) -> Option<Point> {
-    Some(Point::of(score_of(set?.get(member)?).0))
+    Some(point_at(score_of(set?.get(member)?).0))
 }
 
 /// GEOADD key [NX | XX] [CH] longitude latitude member [longitude latitude member ...].
@@ -255,7 +253,7 @@ fn geoadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
         return Err(texts::SYNTAX.into());
     }
     let member = |at| {
-        let cell = parse_point(args.at(at), args.at(at + 1))?.cell(FINEST);
+        let cell = Cell::of(parse_point(args.at(at), args.at(at + 1))?, FINEST);
         Ok((cell.scores().start.number(), args.at(at + 2)))
     };
     match (start..args.len()).step_by(3).map(member).collect::<Result<Vec<_>, Wrong>>() {
@@ -281,7 +279,7 @@ fn geodist<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
 /// GEOHASH key [member ...].
 fn geohash<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     put_each(args, view, reply, |point, reply| match point {
-        Some(point) => reply.bulk(&point.to_text()),
+        Some(point) => reply.bulk(&text_of(point)),
         None => reply.null(),
     })
 }

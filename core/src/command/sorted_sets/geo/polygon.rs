@@ -2,10 +2,11 @@
 
 use alloc::vec::Vec;
 
+use driftless_search::globe::{FINEST, Point, RADIANS_A_DEGREE};
 use libm::{atan2, cos, sin, sqrt};
 
 use crate::command::numbers::parse_integer;
-use crate::command::sorted_sets::geo::globe::{Cell, FINEST, Point, RADIANS_A_DEGREE};
+use crate::command::sorted_sets::geo::cells::Cell;
 use crate::command::sorted_sets::geo::{Wrong, parse_point};
 
 /// At least three vertices.
@@ -57,7 +58,8 @@ impl Polygon {
         };
         let least = corner(f64::min);
         let most = corner(f64::max);
-        let mut sizes = (0..=FINEST).rev().map(|bits| (least.cell(bits), most.cell(bits)));
+        let mut sizes =
+            (0..=FINEST).rev().map(|bits| (Cell::of(least, bits), Cell::of(most, bits)));
         let fitting =
             sizes.find(|(from, to)| to.east <= from.east + 1 && to.north <= from.north + 1);
         let (from, to) = fitting.expect("without bits, a cell is the whole Earth");

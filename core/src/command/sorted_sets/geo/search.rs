@@ -3,11 +3,13 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use driftless_search::globe::Point;
+
 use crate::command::edition::Edition;
 use crate::command::numbers::{integer, parse_float};
 use crate::command::run::{Apply, Done, Stop, View};
 use crate::command::sorted_sets::geo::area::{Area, Shape};
-use crate::command::sorted_sets::geo::globe::{Cell, Point};
+use crate::command::sorted_sets::geo::cells::{Cell, point_at};
 use crate::command::sorted_sets::geo::polygon::Polygon;
 use crate::command::sorted_sets::geo::{Wrong, parse_point, parse_unit, put_distance, put_point};
 use crate::command::texts;
@@ -185,7 +187,7 @@ impl<'a> Query<'a> {
     fn around_member(&mut self, member: &[u8], set: Option<Items<'_>>) -> Result<(), Wrong> {
         let item =
             set.map(|set| set.get(member).ok_or("ERR could not decode requested zset member"));
-        self.center = item.transpose()?.map(|item| Point::of(score_of(item).0));
+        self.center = item.transpose()?.map(|item| point_at(score_of(item).0));
         self.is_member = true;
         Ok(())
     }
@@ -277,7 +279,7 @@ impl<'a> Query<'a> {
         afford(ranks.iter().map(|ranks| ranks.len() * MEASURE_STEPS).sum())?;
         let within = ranks.into_iter().flat_map(|ranks| set.range(ranks)).filter_map(|item| {
             let (score, member) = score_of(item);
-            Some(Found { member, score, meters: measure(Point::of(score))? })
+            Some(Found { member, score, meters: measure(point_at(score))? })
         });
         let count = self.count.unwrap_or(usize::MAX);
         let mut found: Vec<_> =
@@ -306,7 +308,7 @@ impl<'a> Query<'a> {
                 reply.integer(score.number() as i64);
             }
             if self.with_point {
-                put_point(Point::of(*score), reply);
+                put_point(point_at(*score), reply);
             }
         }
     }

@@ -26,6 +26,17 @@ pub(super) enum Filter {
         field: Option<String>,
         start: String,
     },
+    Fuzzy {
+        field: Option<String>,
+        word: String,
+        edits: usize,
+    },
+    /// The points within some kilometers of a longitude and a latitude.
+    Around {
+        field: String,
+        center: [f64; 2],
+        radius: f64,
+    },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -47,10 +58,10 @@ impl Filter {
 
     pub(super) fn has_words(&self) -> bool {
         match self {
-            Self::All | Self::Tags { .. } | Self::Range { .. } => false,
+            Self::All | Self::Tags { .. } | Self::Range { .. } | Self::Around { .. } => false,
             Self::Not(part) => part.has_words(),
             Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::has_words),
-            Self::Phrase { .. } | Self::Prefix { .. } => true,
+            Self::Phrase { .. } | Self::Prefix { .. } | Self::Fuzzy { .. } => true,
         }
     }
 
@@ -78,6 +89,14 @@ impl Filter {
             Self::Prefix { field, start } => {
                 texts(field).flatten().any(|it| it.starts_with(start) && !is_stop_word(it))
             }
+            Self::Fuzzy { field, word, edits } => {
+                let mut words = texts(field).flatten().filter(|it| !is_stop_word(it));
+                words.any(|it| levenshtein(it, word) <= *edits)
+            }
+            Self::Around { field, center, radius } => {
+                let mut points = values(Some(field)).into_iter().flat_map(|it| &it.points);
+                points.any(|it| kilometers(*center, *it) <= *radius)
+            }
         }
     }
 }
@@ -88,6 +107,28 @@ fn has_phrase(text: &[String], phrase: &[String]) -> bool {
     let stop_words = phrase.iter().filter(|word| is_stop_word(word)).count();
     let text: Vec<_> = text.iter().filter(|word| stop_words > 0 || !is_stop_word(word)).collect();
     stop_words < phrase.len() && text.windows(phrase.len()).any(|it| it.iter().copied().eq(phrase))
+}
+
+/// The distance of two words, by the table of all their prefixes.
+fn levenshtein(one: &str, other: &str) -> usize {
+    let mut row: Vec<usize> = (0..=other.chars().count()).collect();
+    for own in one.chars() {
+        let above = row.clone();
+        row[0] += 1;
+        for (at, theirs) in other.chars().enumerate() {
+            let replaced = above[at] + usize::from(own != theirs);
+            row[at + 1] = replaced.min(above[at + 1] + 1).min(row[at] + 1);
+        }
+    }
+    row[row.len() - 1]
+}
+
+/// The distance of two points near the equator, where the Earth is nearly flat. No point of the
+/// workload lies so close to the edge of a circle that the difference matters.
+fn kilometers(one: [f64; 2], other: [f64; 2]) -> f64 {
+    const KILOMETERS_A_DEGREE: f64 = 111.2;
+    let [east, north] = [one[0] - other[0], one[1] - other[1]];
+    KILOMETERS_A_DEGREE * (east * east + north * north).sqrt()
 }
 
 impl Bound {
@@ -153,12 +194,24 @@ impl<'a> Parser<'a> {
                 let (from, to) = self.until(']')?.split_once(' ')?;
                 Some(Filter::Range { field, from: Bound::parse(from)?, to: Bound::parse(to)? })
             }
+            Kind::Geo if self.take('[') => {
+                let mut number = || self.until(' ')?.parse().ok();
+                let center = [number()?, number()?];
+                let radius = number()?;
+                (self.until(']')? == "km").then_some(Filter::Around { field, center, radius })
+            }
             Kind::Text => self.term(Some(field)),
-            Kind::Tag | Kind::Numeric | Kind::Vector => None,
+            Kind::Tag | Kind::Numeric | Kind::Geo | Kind::Vector => None,
         }
     }
 
     fn term(&mut self, field: Option<String>) -> Option<Filter> {
+        let edits = (0..3).take_while(|_| self.take('%')).count();
+        if edits > 0 {
+            let word = self.until('%')?.to_lowercase();
+            let is_closed = (1..edits).all(|_| self.take('%'));
+            return is_closed.then_some(Filter::Fuzzy { field, word, edits });
+        }
         let text = if self.take('"') {
             self.until('"')?
         } else {

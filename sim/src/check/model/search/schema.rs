@@ -36,6 +36,7 @@ pub(super) enum Kind {
     Tag,
     Numeric,
     Text,
+    Geo,
     Vector,
 }
 
@@ -54,6 +55,8 @@ pub(super) struct Values {
     pub(super) tags: Vec<String>,
     /// Those of a numeric attribute, or the coordinates of a vector.
     pub(super) numbers: Vec<f64>,
+    /// Each has a longitude and a latitude.
+    pub(super) points: Vec<[f64; 2]>,
     /// The words of each text.
     pub(super) texts: Vec<Vec<String>>,
     /// As a hit returns it.
@@ -131,6 +134,7 @@ impl Attribute {
         let kind = match &*take_word(rest)? {
             "TAG" => Kind::Tag,
             "NUMERIC" => Kind::Numeric,
+            "GEO" => Kind::Geo,
             "TEXT" if take_all(rest, &["NOSTEM"]) => Kind::Text,
             "VECTOR" if take_word(rest).is_some() && take_all(rest, &VECTOR) => Kind::Vector,
             _ => return None,
@@ -149,6 +153,7 @@ impl Values {
             Kind::Tag => values.tags = text.split(',').map(tag_of).collect(),
             Kind::Numeric => values.numbers.push(text.parse().ok()?),
             Kind::Text => values.texts.push(words_of(&text)),
+            Kind::Geo => values.points.push(read_point(&text)?),
             Kind::Vector => values.numbers = read_vector(&field.value)?,
         }
         Some(values)
@@ -164,6 +169,7 @@ impl Values {
                 Kind::Tag => values.tags.push(tag_of(element.as_str()?)),
                 Kind::Numeric | Kind::Vector => values.numbers.push(element.as_f64()?),
                 Kind::Text => values.texts.push(words_of(element.as_str()?)),
+                Kind::Geo => values.points.push(read_point(element.as_str()?)?),
             }
         }
         (kind != Kind::Vector || values.numbers.len() == DIMENSIONS).then_some(values)
@@ -173,6 +179,11 @@ impl Values {
 pub(super) fn read_vector(blob: &[u8]) -> Option<Vec<f64>> {
     let coordinates = blob.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes).into());
     (blob.len() == DIMENSIONS * size_of::<f32>()).then(|| coordinates.collect())
+}
+
+fn read_point(text: &str) -> Option<[f64; 2]> {
+    let (longitude, latitude) = text.split_once(',')?;
+    Some([longitude.parse().ok()?, latitude.parse().ok()?])
 }
 
 pub(super) fn tag_of(text: &str) -> String {
