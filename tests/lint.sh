@@ -67,6 +67,13 @@ lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,pipelines,sen
 rules=$PWD/eslint.config.cjs
 cd ../..
 lint "$tools/node_modules/.bin/eslint" --config "$rules" tests/guide/applications/*.cjs tests/redis_server/*.cjs
+# TypeScript checks these against the libraries, and knows the names that Node.js defines.
+lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' tests/search_libraries/node/*.js
+mkdir -p "$tools/search"
+cp tests/search_libraries/node/* "$tools/search"
+timeout 120 npm install --silent --ignore-scripts --prefix "$tools/search"
+(cd "$tools/search" && lint "$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck \
+    --target esnext --module nodenext --types node main.js)
 for page in sim/src/trace/page node/src/doors/http/page; do
     # TypeScript knows the names that a browser defines, and checks them.
     lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' "$page"/*.js

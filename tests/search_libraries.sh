@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs LangGraph, RedisVL, LangChain, redis-om and redis-py on search indexes, and the programs of
-# docs/search.md. They connect as the user `app` to clusters of `driftless init`, whose leader is
-# killed. `--help` lists the options.
+# Runs LangGraph and LangChain in Python and Node.js, RedisVL, redis-om and redis-py on search indexes,
+# and the programs of docs/search.md. They connect as the user `app` to clusters of `driftless init`,
+# whose leader is killed, and then all nodes. `--help` lists the options.
 #
 # It installs the libraries in target/search-libraries, or in the environment that VENV names.
 # DRIFTLESS names a program to use instead of a release build.
@@ -14,6 +14,15 @@ if [[ ! -x $venv/bin/pip ]] && ! python3 -m venv "$venv"; then
     exit 1
 fi
 "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement tests/search_libraries/requirements.txt
+# LangGraph's AsyncRedisStore works with no later release.
+[[ -d $venv/older ]] ||
+    "$venv/bin/pip" install --quiet --disable-pip-version-check --no-deps --target "$venv/older" redisvl==0.27.2
+if ! hash node npm 2>/dev/null; then
+    echo "This needs Node.js 26 and npm." >&2
+    exit 1
+fi
+cp -R tests/search_libraries/node "$venv"
+npm install --loglevel error --no-audit --no-fund --engine-strict --ignore-scripts --prefix "$venv/node" >/dev/null
 
 [[ -n ${DRIFTLESS:-} ]] || cargo build --locked --release --bin driftless
 export PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1

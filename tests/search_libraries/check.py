@@ -14,25 +14,30 @@ from types import ModuleType
 import page
 import with_langchain
 import with_langgraph
+import with_node
 import with_redis_om
 import with_redis_py
 import with_redisvl
 from cluster import Cluster
 from common import Place
-from failover import Witness, kill_leader
+from failover import Witness, kill_leader, restart_all
 
-LIBRARIES = {
+Library = ModuleType | with_node.Library
+
+LIBRARIES: dict[str, Library] = {
     "langgraph": with_langgraph,
     "redisvl": with_redisvl,
     "langchain": with_langchain,
     "redis-om": with_redis_om,
     "redis-py": with_redis_py,
+    "langchain.js": with_node.LANGCHAIN,
+    "langgraph.js": with_node.LANGGRAPH,
 }
 # Nodes and partitions.
 SHAPES = ["3x1", "5x1", "5x16"]
 
 
-def run_checks(libraries: list[ModuleType], url: str, names: Iterator[str]) -> int:
+def run_checks(libraries: list[Library], url: str, names: Iterator[str]) -> int:
     checks = [check for library in libraries for check in library.CHECKS]
     for check in checks:
         if asyncio.iscoroutine(outcome := check(Place(url, next(names)))):
@@ -40,7 +45,7 @@ def run_checks(libraries: list[ModuleType], url: str, names: Iterator[str]) -> i
     return len(checks)
 
 
-def run_all(cluster: Cluster, libraries: list[ModuleType]) -> None:
+def run_all(cluster: Cluster, libraries: list[Library]) -> None:
     names = (f"t{number:03}" for number in count())
     leader = cluster.leader()
     follower = next(host for host in cluster.hosts if host != leader)
@@ -57,6 +62,9 @@ def run_all(cluster: Cluster, libraries: list[ModuleType]) -> None:
     for witness in witnesses:
         witness.check(killed)
     print("  after its restart, queries at that node find them too")
+    restart_all(cluster, witnesses)
+    print("  after a kill of all nodes, each library goes on with all its writes")
+    print(f"  {run_checks(libraries, cluster.url(follower), names)} checks pass then")
 
 
 def main() -> None:

@@ -47,8 +47,9 @@ class Cluster:
         with self._processes.pop(host) as process:
             process.kill()
 
-    def restart(self, host: str) -> None:
-        self._launch(host)
+    def restart(self, *hosts: str) -> None:
+        for host in hosts:
+            self._launch(host)
         self._await_health()
 
     def close(self) -> None:

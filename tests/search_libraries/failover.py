@@ -1,4 +1,4 @@
-"""Each library writes at one node and searches at another, while the leader is killed."""
+"""Each library writes at one node and searches at another, while nodes are killed."""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -60,3 +60,14 @@ def kill_leader(cluster: Cluster, witnesses: list[Witness]) -> str:
         for future in running:
             future.result()
     return leader
+
+
+def restart_all(cluster: Cluster, witnesses: list[Witness]) -> None:
+    """No replica keeps an index. The same clients go on, and some write by what they look up."""
+    for host in cluster.hosts:
+        cluster.kill(host)
+    cluster.restart(*cluster.hosts)
+    for writer, reader in zip(cluster.hosts, reversed(cluster.hosts), strict=True):
+        for witness in witnesses:
+            witness.write(writer)
+            witness.check(reader)

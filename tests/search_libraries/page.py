@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from redis import Redis
+
 from common import same
 
 PAGE = Path(__file__).parents[2] / "docs/search.md"
@@ -20,3 +22,7 @@ def run_programs(url: str) -> None:
         text = program.replace(SHOWN_URL, url)
         printed = subprocess.check_output([sys.executable, "-"], input=text, text=True)
         same(printed.splitlines(), shown)
+    # LangGraph.js defines other indexes under the same names.
+    with Redis.from_url(url) as client:
+        for name in client.execute_command("FT._LIST"):
+            client.execute_command("FT.DROPINDEX", name, "DD")

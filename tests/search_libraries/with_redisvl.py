@@ -1,13 +1,26 @@
-"""RedisVL's index, semantic cache and message history."""
+"""RedisVL's index, aggregations, semantic cache, message history and router."""
 
 from typing import Any
 
+from redis.commands.search import reducers
 from redisvl.extensions.cache.llm import SemanticCache
 from redisvl.extensions.message_history import SemanticMessageHistory
+from redisvl.extensions.router import Route, RoutingConfig, SemanticRouter
+from redisvl.extensions.router.schema import DistanceAggregationMethod
 from redisvl.index import AsyncSearchIndex, SearchIndex
-from redisvl.query import CountQuery, FilterQuery, TextQuery, VectorQuery, VectorRangeQuery
+from redisvl.query import (
+    AggregateHybridQuery,
+    AggregationQuery,
+    CountQuery,
+    FilterQuery,
+    MultiVectorQuery,
+    TextQuery,
+    Vector,
+    VectorQuery,
+    VectorRangeQuery,
+)
 from redisvl.query.filter import Num, Tag, Text
-from redisvl.redis.utils import array_to_buffer
+from redisvl.redis.utils import array_to_buffer, convert_bytes, make_dict
 from redisvl.utils.vectorize import CustomVectorizer
 
 from common import DIMENSIONS, Ledger, Place, embed, same, until
@@ -123,6 +136,82 @@ async def async_index(place: Place) -> None:
         same(await index.exists(), False)
 
 
+def hybrid(text: str, like: str, **options: Any) -> AggregateHybridQuery:
+    return AggregateHybridQuery(
+        text, "title", embed(like), "vector", return_fields=["isbn"], stopwords=None, **options
+    )
+
+
+def rows(index: SearchIndex, query: AggregationQuery) -> list[dict[str, str]]:
+    return [make_dict(convert_bytes(row)) for row in index.aggregate(query).rows]
+
+
+def check_aggregations(place: Place, storage: str) -> None:
+    index = SearchIndex.from_dict(schema(place, storage), redis_url=place.url)
+    index.create()
+    index.load(books(storage), id_field="isbn")
+
+    same(isbns(index.query(hybrid("kitchen", "wild garden", alpha=1)))[:2], "21")
+    same(isbns(index.query(hybrid("kitchen", "wild garden", alpha=0.1)))[:3], "421")
+    same(isbns(index.query(hybrid("birds", "wild garden", num_results=2))), "21")
+    nature = Tag("genre") == "nature"
+    same(isbns(index.query(hybrid("horses", "wild horses run", filter_expression=nature))), "32")
+    for hit in index.query(hybrid("wild", "wild garden", alpha=0.25)):
+        text, vector = float(hit["text_score"]), float(hit["vector_similarity"])
+        same(text > 0, hit["isbn"] in "12")
+        assert abs(0.75 * text + 0.25 * vector - float(hit["hybrid_score"])) < 1e-6
+
+    both = [
+        Vector(vector=embed("wild garden"), field_name="vector", weight=0.2),
+        Vector(vector=embed("winter kitchen"), field_name="vector", weight=0.8),
+    ]
+    same(isbns(index.query(MultiVectorQuery(both, return_fields=["isbn"], num_results=2))), "42")
+
+    facets = AggregationQuery("*").group_by("@genre", reducers.count().alias("books"))
+    counts = {it["genre"]: int(it["books"]) for it in rows(index, facets)}
+    same(counts, {"sci-fi": 1, "nature": 2, "home cooking": 1})
+    index.update_by_filter(nature, {"award": "green"})
+    same(index.query(CountQuery(Tag("award") == "green")), 2)
+    index.delete(drop=True)
+
+
+def aggregations_of_hashes(place: Place) -> None:
+    check_aggregations(place, "hash")
+
+
+def aggregations_of_documents(place: Place) -> None:
+    check_aggregations(place, "json")
+
+
+def new_router(place: Place, routes: list[Route]) -> SemanticRouter:
+    return SemanticRouter(place.name, routes, CustomVectorizer(embed), redis_url=place.url)
+
+
+def router(place: Place) -> None:
+    routes = [
+        Route(name="pets", references=["feed my cat", "walk my dog"], distance_threshold=0.7),
+        Route(name="bills", references=["pay my invoice", "refund"], distance_threshold=0.7),
+    ]
+    topics = new_router(place, routes)
+    same(topics("please feed my cat").name, "pets")
+    same(topics("refund").name, "bills")
+    same(topics("tomorrow's weather").name, None)
+    for method in DistanceAggregationMethod:
+        topics.update_routing_config(RoutingConfig(max_k=2, aggregation_method=method))
+        # The two distances of the pets are within the threshold, but their sum is not.
+        expected = {"bills"} if method == DistanceAggregationMethod.sum else {"pets", "bills"}
+        same({it.name for it in topics.route_many("pay my cat")}, expected)
+    nearest_first = topics.route_many("pay my cat invoice", aggregation_method=DistanceAggregationMethod.min)
+    same([it.name for it in nearest_first], ["bills", "pets"])
+
+    topics.add_route_references("pets", ["clean aquarium"])
+    same(topics("aquarium").name, "pets")
+    same(len(topics.get_route_references("pets")), 3)
+    topics.remove_route("bills")
+    same(topics("refund").name, None)
+    topics.delete()
+
+
 def new_cache(place: Place) -> SemanticCache:
     return SemanticCache(
         place.name,
@@ -193,12 +282,26 @@ def cache_ledger(place: Place) -> Ledger:
     )
 
 
+def router_ledger(place: Place) -> Ledger:
+    topics = new_router(place, [Route(name="other", references=["unrelated"])])
+    index = SearchIndex.from_existing(place.name, redis_url=place.url)
+    by_route = AggregationQuery("-@route_name:{other}").group_by("@route_name").limit(0, 10_000)
+
+    def write(number: int) -> None:
+        topics.add_route(Route(name=str(number), references=["question", "request"]))
+
+    return Ledger(write, lambda: [int(it["route_name"]) for it in rows(index, by_route)])
+
+
 CHECKS = [
     index_of_hashes,
     index_of_documents,
     async_index,
+    aggregations_of_hashes,
+    aggregations_of_documents,
+    router,
     semantic_cache,
     async_semantic_cache,
     message_history,
 ]
-LEDGERS = [index_ledger, cache_ledger]
+LEDGERS = [index_ledger, cache_ledger, router_ledger]

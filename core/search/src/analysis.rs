@@ -1,6 +1,7 @@
 //! What an index takes from one document.
 
 use alloc::borrow::Cow;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -11,7 +12,7 @@ use crate::error::{Error, invalid, quoted};
 use crate::field::{Field, FieldId, Kind};
 use crate::globe::Point;
 use crate::index::Document;
-use crate::limits::{INDEXED_BYTES_MAX, SORTED_BYTES_MAX};
+use crate::limits::{INDEXED_BYTES_MAX, SORTED_BYTES_MAX, VALUES_MAX};
 use crate::text;
 use crate::vector::Shape;
 use crate::words::parse_number;
@@ -25,7 +26,7 @@ pub(crate) const LOOKUP_STEPS: usize = 512;
 const PATH_STEPS: u64 = 1 << 20;
 const PATH_STEPS_A_BYTE: u64 = 32;
 /// The bytes that each value counts towards [`INDEXED_BYTES_MAX`], beside those of its text.
-const VALUE_BYTES: usize = 8;
+const VALUE_BYTES: usize = 64;
 
 /// The values of a document, in the fields that have been read.
 #[derive(Debug, Default)]
@@ -87,7 +88,13 @@ impl Analysis {
             Some(values) => self.add(field, &values, spent),
             None => Ok(Vec::from_iter(is_missing.then_some(Searchable::Missing))),
         });
-        let explain = |why| invalid!("field `{}`: {why}", quoted(&field.name));
+        let explain = |why| {
+            let text = format!("field `{}`: {why}", quoted(&field.name));
+            match why {
+                Error::OverLimit(_) => Error::OverLimit(text),
+                _ => Error::Invalid(text),
+            }
+        };
         self.searchable.push(searchable.map_err(explain)?);
         Ok(())
     }
@@ -141,7 +148,8 @@ impl Analysis {
     fn count_bytes(&mut self, bytes: usize) -> Result<(), Error> {
         self.indexed_bytes += bytes + VALUE_BYTES;
         if self.indexed_bytes > INDEXED_BYTES_MAX {
-            return Err(invalid!("the indexed values have more than {INDEXED_BYTES_MAX} bytes"));
+            let text = format!("the indexed values have more than {INDEXED_BYTES_MAX} bytes");
+            return Err(Error::OverLimit(text));
         }
         Ok(())
     }
@@ -170,22 +178,24 @@ pub(crate) fn values_of<'a>(
         return Err(invalid!("the path matches several values"));
     }
     let mut values = Vec::new();
-    for value in found() {
-        if values.len() * VALUE_BYTES > INDEXED_BYTES_MAX {
-            return Err(invalid!("the path matches too many values"));
+    let mut add = |value| {
+        if values.len() == VALUES_MAX {
+            return Err(Error::OverLimit(format!("it has more than {VALUES_MAX} values")));
         }
+        values.push(Raw::Json(value));
+        Ok(())
+    };
+    for value in found() {
         if value.kind() != JsonKind::Array {
-            values.push(Raw::Json(value));
+            add(value)?;
             continue;
         }
         let mut elements = value.children();
         while let Some(element) = elements.next(steps)? {
-            if values.len() * VALUE_BYTES > INDEXED_BYTES_MAX {
-                return Err(invalid!("the array has too many elements"));
-            }
             // In a vector, the later elements must not move up.
-            let is_kept = is_vector || element.kind() != JsonKind::Null;
-            values.extend(is_kept.then_some(Raw::Json(element)));
+            if is_vector || element.kind() != JsonKind::Null {
+                add(element)?;
+            }
         }
     }
     Ok(found().next().is_some().then_some(values))

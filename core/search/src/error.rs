@@ -18,6 +18,8 @@ pub enum Error {
     Overdue,
     /// The fields of a hit have more bytes than the reply may.
     TooLarge,
+    /// A document takes more than a limit allows. The text names that.
+    OverLimit(String),
     /// The input is wrong, unknown or too large. The text says why.
     Invalid(String),
 }
@@ -26,7 +28,7 @@ impl From<Limit> for Error {
     fn from(limit: Limit) -> Self {
         match limit {
             Limit::Pause => Self::Pause,
-            other => Self::Invalid(other.to_string()),
+            other => Self::OverLimit(other.to_string()),
         }
     }
 }
@@ -37,7 +39,7 @@ impl fmt::Display for Error {
             Self::Pause => "the query has paused",
             Self::Overdue => "a document is about to expire",
             Self::TooLarge => "the fields of a hit are too large",
-            Self::Invalid(text) => text,
+            Self::OverLimit(text) | Self::Invalid(text) => text,
         })
     }
 }

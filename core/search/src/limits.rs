@@ -10,8 +10,11 @@ pub const DEFINITION_BYTES_MAX: usize = 64 << 10;
 pub const DIMENSIONS_MAX: usize = 32_768;
 
 /// The bytes of the texts, tags, numbers and vectors that an index takes from one document. Later
-/// writes wait until a document is indexed.
-pub const INDEXED_BYTES_MAX: usize = 1 << 20;
+/// writes wait until a document is indexed. It is four times as much as one request can have.
+pub const INDEXED_BYTES_MAX: usize = 256 << 20;
+/// The values of one field in one document, counting each element of an array. A turn cannot end
+/// amid them.
+pub const VALUES_MAX: usize = 1 << 20;
 /// The bytes of a text that count for its order.
 pub const SORTED_BYTES_MAX: usize = 1 << 10;
 

@@ -508,7 +508,7 @@ pub mod category {
     /// JSON documents.
     pub(crate) const JSON: u32 = 1 << 21;
     /// Search indexes.
-    pub(crate) const SEARCH: u32 = 1 << 22;
+    pub const SEARCH: u32 = 1 << 22;
 }
 
 /// The use of a key by a command.

@@ -8,6 +8,9 @@
 //!
 //! After a start or a snapshot, a replica *loads* the indexes that the cluster had. The engine
 //! holds writes back while queries wait for that.
+//!
+//! **Invariant: a load gives up only where a complete index would be emptied.** So an index that a
+//! node has held fits again.
 
 use alloc::boxed::Box;
 
@@ -51,7 +54,8 @@ impl Indexing {
     fn review_memory(&mut self, store: &mut Store, context: &Context<'_>) -> bool {
         let now = context.now.mono;
         let room = context.peers.rooms.storable.unwrap_or(u64::MAX);
-        let is_stalled = room == 0 && store.has_index_in(IndexState::Building);
+        let may_scan = room > 0 || store.has_loading_index();
+        let is_stalled = !may_scan && store.has_index_in(IndexState::Building);
         self.stalled_since = is_stalled.then(|| self.stalled_since.unwrap_or(now));
         if self.stalled_since.take_if(|since| now.since(*since) >= MEMORY_PATIENCE).is_some() {
             store.starve_indexes(IndexState::Building);
@@ -66,7 +70,7 @@ impl Indexing {
         if store.has_index_in(IndexState::OutOfMemory) {
             self.retry_at.get_or_insert(now.plus(RETRY_EVERY));
         }
-        room > 0
+        may_scan
     }
 
     /// Whether the keys have an index, or an unapplied entry defines one.

@@ -89,7 +89,7 @@ impl Client {
         Ok(client)
     }
 
-    /// The value of a key, if it exists.
+    /// The value of a key, if it exists. That of a JSON document is its text.
     ///
     /// ```
     /// # mod node { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/mod.rs")); }
@@ -404,6 +404,22 @@ impl Client {
     /// let best = client.call(["ZRANGE", "scores", "0", "0", "REV"]).await?;
     /// assert_eq!(best, Value::Array(vec![Value::Bulk(b"Bob".to_vec())]));
     /// assert_eq!(client.call(["ZSCORE", "scores", "Alice"]).await?, Value::Double(1.5));
+    /// # Ok(()) });
+    /// ```
+    ///
+    /// That includes the commands on JSON documents and on search indexes:
+    ///
+    /// ```
+    /// # mod node { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/mod.rs")); }
+    /// # node::Node::start().run(async |node| {
+    /// # let client = node.client().await?;
+    /// use driftless_client::Value;
+    ///
+    /// client.call("FT.CREATE books ON JSON SCHEMA $.title AS title TEXT".split(' ')).await?;
+    /// client.call(["JSON.SET", "book:1", "$", r#"{"title":"Wild horses"}"#]).await?;
+    /// let page = client.call(["FT.SEARCH", "books", "horse"]).await?;
+    /// let hits = page.get("results").and_then(Value::as_slice).unwrap_or_default();
+    /// assert_eq!(hits[0].get("id"), Some(&Value::Bulk(b"book:1".to_vec())));
     /// # Ok(()) });
     /// ```
     pub async fn call<A: Into<Vec<u8>>>(

@@ -142,6 +142,33 @@ pub struct Partition {
 }
 
 impl Value {
+    /// The value with this name, if it is a map.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Self> {
+        let Self::Map(pairs) = self else { return None };
+        let pair = pairs.iter().find(|(other, _)| other.as_bytes() == Some(name.as_bytes()));
+        pair.map(|(_, value)| value)
+    }
+
+    /// Its elements, if it is an array or a set.
+    #[must_use]
+    pub fn as_slice(&self) -> Option<&[Self]> {
+        match self {
+            Self::Array(elements) | Self::Set(elements) => Some(elements),
+            _ => None,
+        }
+    }
+
+    /// Its bytes, if it is a string of either kind.
+    #[must_use]
+    pub fn as_bytes(&self) -> Option<&[u8]> {
+        match self {
+            Self::Simple(text) => Some(text.as_bytes()),
+            Self::Bulk(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
     pub(crate) fn of(value: proto::Value) -> Self {
         let all = |values: proto::Values| values.values.into_iter().map(Self::of);
         match value.value {

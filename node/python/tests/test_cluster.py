@@ -1,6 +1,7 @@
 """The client with real nodes."""
 
 import ssl
+import struct
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import quote
@@ -8,7 +9,7 @@ from urllib.parse import quote
 import pytest
 import trustme
 
-from driftless import Client, RefusedError, UnavailableError
+from driftless import Client, Page, RefusedError, UnavailableError
 from driftless._transport import Transport
 from kvstore_service import KVStoreClient
 from nodes import GATEWAYS, HOST, STORES, Nodes, until
@@ -38,9 +39,10 @@ def cluster(tmp_path):
         yield nodes
 
 
-def test_the_example_of_the_readme_runs(node):
+@pytest.mark.parametrize("number", [1, 3])
+def test_the_examples_of_the_readme_run(node, number):
     readme = (Path(__file__).parents[1] / "README.md").read_text()
-    example = readme.split("```python\n")[1].split("```")[0]
+    example = readme.split("```python\n")[number].split("```")[0]
     exec(example.replace("localhost:8000", node.address(GATEWAY)))  # noqa: S102
 
 
@@ -165,3 +167,22 @@ def test_the_client_outlives_its_only_gateway_and_a_store(cluster, monkeypatch):
     newcomer = KVStoreClient(map(cluster.address, GATEWAYS), **PATIENT)
     until(lambda: set(newcomer.keys()) == set(stored))
     assert all(map(newcomer.delete, stored))
+
+
+def test_a_search_pages_sorts_and_takes_vectors(client):
+    vector = "v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2"
+    client.call(*f"FT.CREATE points PREFIX 1 point: SCHEMA n NUMERIC {vector}".split())
+    for number in range(12):
+        client.call("HSET", f"point:{number}", "n", number, "v", struct.pack("<f", number))
+
+    page = client.search("points", sort_by="n", descending=True, offset=1, limit=2)
+    assert (page.total, [hit.document["n"] for hit in page.hits]) == (12, ["10", "9"])
+    assert client.search("points", "@n>=$n", params={"n": 8.5}, limit=0) == Page(3, [])
+    near = {"q": struct.pack("<f", 6.75)}
+    [hit] = client.search("points", "*=>[KNN 1 @v $q AS distance]", params=near).hits
+    assert (hit.key, hit.fields["distance"]) == ("point:7", "0.0625")
+    assert hit.fields["v"].encode(errors="surrogateescape") == struct.pack("<f", 7)
+    with pytest.raises(RefusedError, match="no such index"):
+        client.search("absent")
+    with pytest.raises(RefusedError, match="WRONGTYPE"):
+        client.get("point:7")

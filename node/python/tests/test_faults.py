@@ -58,7 +58,9 @@ def client_of(*mocks, **options):
 
 @doubtful
 @pytest.mark.parametrize("earlier", [0, 1], ids=["new connection", "kept connection"])
-@pytest.mark.parametrize("write", [lambda it: it.put("a", 1), lambda it: it.delete("a")])
+@pytest.mark.parametrize(
+    "write", [lambda it: it.put("a", 1), lambda it: it.delete("a"), lambda it: it.call("INCR", "a")]
+)
 def test_a_write_with_an_unknown_outcome_is_never_repeated(fault, earlier, write):
     with Mock(*[OK] * earlier, fault) as first, Mock() as second:
         client = client_of(first, second)

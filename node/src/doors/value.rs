@@ -54,11 +54,44 @@ pub(super) async fn find(
     key: &[u8],
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
     match session.get_as(Counting::Tentative, key).await {
-        Err(CommandError::Invalid(why)) if why.starts_with("WRONGTYPE") => {
-            find_collection(session, key).await
-        }
+        Err(error) if is_wrong_type(&error) => find_collection(session, key).await,
         found => Ok(found?.map(|(value, expiry)| (Found::Text(value), expiry))),
     }
+}
+
+/// Reads a string or the text of a document, and its expiry.
+pub(super) async fn find_text(
+    session: &mut Session,
+    key: &[u8],
+) -> Result<Option<(Vec<u8>, Expiry)>, CommandError> {
+    match session.get_with_expiry(key).await {
+        Err(error) if is_wrong_type(&error) => {}
+        found => return found,
+    }
+    match session.run_uncounted(&[b"JSON.GET", key]).await {
+        Ok(Answer::Bulk(text)) => Ok(expiry_of(session, key).await?.map(|expiry| (text, expiry))),
+        // The key was deleted meanwhile.
+        Ok(Answer::Null) => Ok(None),
+        Ok(other) => Err(unexpected(&other)),
+        // It is a collection, unless a string has replaced it meanwhile.
+        Err(error) if is_wrong_type(&error) => session.get_as(Counting::Uncounted, key).await,
+        Err(error) => Err(error),
+    }
+}
+
+fn is_wrong_type(error: &CommandError) -> bool {
+    matches!(error, CommandError::Invalid(why) if why.starts_with("WRONGTYPE"))
+}
+
+/// `None` if the key was deleted meanwhile.
+async fn expiry_of(session: &mut Session, key: &[u8]) -> Result<Option<Expiry>, CommandError> {
+    Ok(match session.run_uncounted(&[b"PTTL", key]).await? {
+        Answer::Integer(left @ 0..) => {
+            Some(Expiry::After(Duration::from_millis(left.cast_unsigned())))
+        }
+        Answer::Integer(-2) => None,
+        _ => Some(Expiry::Never),
+    })
 }
 
 async fn find_collection(
@@ -79,12 +112,7 @@ async fn find_collection(
         return Err(too_long(shape));
     }
     let answer = session.run_uncounted(&shape.read_command(key)).await?;
-    let expiry = match session.run_uncounted(&[b"PTTL", key]).await? {
-        Answer::Integer(left @ 0..) => Expiry::After(Duration::from_millis(left.cast_unsigned())),
-        // The key was deleted meanwhile.
-        Answer::Integer(-2) if matches!(shape, Shape::Plain(Type::Stream)) => return Ok(None),
-        _ => Expiry::Never,
-    };
+    let Some(expiry) = expiry_of(session, key).await? else { return Ok(None) };
     let kind = match shape {
         Shape::Plain(kind) => kind,
         Shape::Module(_) => return shown_document(shape, &answer, expiry),

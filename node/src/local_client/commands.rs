@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
+use driftless_core::command::spec::category;
 use driftless_core::command::spec::flag::{BLOCKING, READONLY, WRITE};
 use driftless_core::command::{Counting, Spec, lookup, may_join, resolve};
 use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
@@ -394,7 +395,8 @@ pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
         let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
         spec.wait_for_entries(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).is_some()
     };
-    let fits = |spec: &Spec| may_join(spec) && !waits(spec) && spec.name != "watch";
+    let is_of_keys = |spec: &Spec| may_join(spec) || spec.categories & category::SEARCH != 0;
+    let fits = |spec: &Spec| is_of_keys(spec) && !waits(spec) && spec.name != "watch";
     // The engine refuses unknown commands, but would take a prefix for that of the door.
     let has_name = args.get(0).is_some_and(|word| Counting::of_prefix(word).is_none());
     if !has_name || resolve(&args).is_ok_and(|spec| !fits(spec)) {

@@ -102,15 +102,15 @@ impl Clients<'_> {
         let most = hard_limit::most_bytes(maxmemory, sizes.bytes_at(node, known));
         // One partition of each engine may use the room of the others once more.
         let views = machines.partitions().filter_map(|id| machines.view(node, id));
-        let largest = views.map(|it| it.store().live_memory() as u64).max().unwrap_or(bytes);
+        let held = views.map(|it| it.store().live_memory() + it.store().index_memory());
+        let largest = held.max().map_or(bytes, |it| it as u64);
         let results = limits.result_bytes as u64 * u64::from(self.options.engines);
         let is_heard = || (0..machines.nodes.len()).all(|other| self.hears(other, node, known));
         if bytes > most + results.min(bytes.saturating_sub(largest))
             && !Excuse::FullUnheard.count_if(!is_heard())
         {
             let node = node + 1;
-            let what =
-                format!("node {node} has {bytes} bytes of keys, with a limit of {maxmemory}");
+            let what = format!("node {node} holds {bytes} bytes, with a limit of {maxmemory}");
             self.report_violation(hard_limit::NAME, what);
         }
     }

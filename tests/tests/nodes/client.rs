@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use driftless::proto::SetRequest;
 use driftless::proto::kv_client::KvClient;
-use driftless_client::{Batch, ChangeKind, Client, Error, Outcome, Put, Retry};
+use driftless_client::{Batch, ChangeKind, Client, Error, Outcome, Put, Retry, Value};
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
 use driftless_tests::http;
+use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -274,6 +275,38 @@ fn each_method_does_what_its_name_says() {
         let status = client.status().await.expect("it is asked");
         assert_eq!((status.nodes.len(), status.partitions.len()), (3, 16));
     });
+}
+
+#[test]
+fn documents_are_read_and_found_through_grpc_and_http() {
+    const BOOK: &str = r#"{"title":"Wild horses","price":1.0}"#;
+    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    run(async {
+        let client = connect(&cluster, 0).await;
+        let call = async |line: &str| client.call(line.split(' ')).await;
+        call("FT.CREATE books ON JSON SCHEMA $.title AS title TEXT").await.expect("it is new");
+        client.call(["JSON.SET", "book", "$", BOOK]).await.expect("it is JSON");
+        call("HSET hash title horses").await.expect("it is new");
+        assert_eq!(client.expire("book", Duration::from_hours(1)).await, Ok(true));
+        let entry = client.get_with_ttl("book").await.expect("it is asked").expect("it is there");
+        assert_eq!((entry.value, entry.ttl.is_some()), (BOOK.into(), true));
+        let refused = client.get("hash").await;
+        assert!(matches!(&refused, Err(Error::Refused(why)) if why.contains("WRONGTYPE")));
+
+        let page = call("FT.SEARCH books horse").await.expect("the index is there");
+        let Some([hit]) = page.get("results").and_then(Value::as_slice) else { panic!("{page:?}") };
+        let document = hit.get("extra_attributes").and_then(|fields| fields.get("$"));
+        assert_eq!(document.and_then(Value::as_bytes), Some(BOOK.as_bytes()));
+        let info = call("FT.INFO books").await.expect("the index is there");
+        assert_eq!(info.get("index_name").and_then(Value::as_bytes), Some(&b"books"[..]));
+        assert!(matches!(call("FT.SEARCH absent *").await, Err(Error::Refused(_))));
+    });
+    for at in 0..cluster.len() {
+        let headers = [("Content-Type", "application/json")];
+        let search = br#"["FT.SEARCH","books","horse"]"#;
+        let page = http::request(cluster.http_address(at), "POST", "/command", &headers, search);
+        assert_eq!(page.json()["answer"], json!([1, "book", ["$", BOOK]]));
+    }
 }
 
 /// A counter is incremented while the node that reports its changes is killed and restarted. Each

@@ -19,6 +19,8 @@ pub(super) struct Entry<D> {
     pub(super) document: D,
     /// Why no query finds the document, if a value does not fit its field.
     pub(super) failure: Option<Box<str>>,
+    /// Whether that is a limit of this crate. Then no result of the index would be complete.
+    pub(super) is_over_limit: bool,
     /// The number of its words.
     pub(super) length: u32,
     /// `field | length u16 | bytes` for each number, and for each text or tag with SORTABLE.
@@ -47,12 +49,13 @@ impl<D: Document> Entry<D> {
         for (field, text) in &analysis.sort_texts {
             keep(*field, text);
         }
-        Self { key, document, failure: None, length: 0, kept: kept.into() }
+        Self { key, document, failure: None, is_over_limit: false, length: 0, kept: kept.into() }
     }
 
     pub(super) fn failed(key: Box<[u8]>, document: D, why: &Error) -> Self {
         let failure = Some(why.to_string().into());
-        Self { key, document, failure, length: 0, kept: Box::default() }
+        let is_over_limit = matches!(why, Error::OverLimit(_));
+        Self { key, document, failure, is_over_limit, length: 0, kept: Box::default() }
     }
 
     /// The values that it keeps for a field. They sort as their bytes do.
@@ -75,6 +78,11 @@ impl<D: Document> Entry<D> {
         self.kept.len()
     }
 
+    /// The bytes that it was made from.
+    pub(super) fn source_bytes(&self) -> usize {
+        self.key.len() + self.document.bytes()
+    }
+
     pub(super) fn memory(&self) -> usize {
         let failure = self.failure.as_deref().map_or(0, str::len);
         let own = self.key.len() + self.kept.len() + failure + self.document.own_memory();
@@ -82,7 +90,7 @@ impl<D: Document> Entry<D> {
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { key, document, failure, length, kept } = self;
+        let Self { key, document, failure, length, kept, .. } = self;
         let version = document.version();
         let deadlines = [document.first_deadline(), document.last_deadline()];
         format!("{}: {version} {deadlines:?} {failure:?} {length} {kept:?}", key.escape_ascii())

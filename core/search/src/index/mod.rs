@@ -89,6 +89,8 @@ pub struct Index<R, D> {
     /// Of all entries, also those that have expired.
     counts: Counts,
     entry_bytes: usize,
+    /// The bytes of the keys and the documents of all entries.
+    source_bytes: usize,
     /// The update that has paused. A clone lacks it.
     update: Option<Box<Update<D>>>,
 }
@@ -119,6 +121,7 @@ impl<R: Records, D: Document> Index<R, D> {
             entries: Paged::default(),
             counts: Counts::default(),
             entry_bytes: 0,
+            source_bytes: 0,
             update: None,
         }
     }

@@ -8,7 +8,8 @@
 //! | 3 | field, [ordered] number or code of a point, id | number or point of a document |
 //! | 4 | field, id | field with INDEXMISSING that a document lacks |
 //! | 5 | field, term, 255, id, positions | word or tag of a document |
-//! | 6 | id | number without a document |
+//! | 6 | key, id | document that has failed by a limit |
+//! | 7 | id | number without a document |
 //!
 //! A key has a 1 after each 0, and ends with two zeros. A term is UTF-8, which has no byte 255.
 //! Positions are the distances from the one before, 7 bits a byte, lowest first.
@@ -28,7 +29,8 @@ pub(super) const DEADLINE: u8 = 2;
 const NUMBER: u8 = 3;
 const MISSING: u8 = 4;
 const TERM: u8 = 5;
-pub(super) const UNUSED: [u8; 1] = [6];
+pub(super) const OVER_LIMIT: u8 = 6;
+pub(super) const UNUSED: [u8; 1] = [7];
 
 const END_OF_TERM: u8 = u8::MAX;
 const ID_BYTES: usize = size_of::<Id>();
@@ -42,9 +44,10 @@ pub(crate) fn ordered(number: f64) -> u64 {
 
 /// The records of a document that do not depend on its values.
 pub(super) fn of_entry<D: Document>(id: Id, entry: &Entry<D>) -> Vec<Vec<u8>> {
+    let over_limit = entry.is_over_limit.then(|| name(OVER_LIMIT, &entry.key));
     let name = name(if entry.has_failed() { FAILED } else { INDEXED }, &entry.key);
     let heads = [name].into_iter().chain(entry.document.first_deadline().map(deadline));
-    heads.map(|head| with_id(head, id)).collect()
+    heads.chain(over_limit).map(|head| with_id(head, id)).collect()
 }
 
 /// The beginning of the record of a key, among the indexed or the failed ones.

@@ -11,7 +11,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::analysis::Analysis;
-use crate::error::Error;
+use crate::error::{Error, invalid, quoted};
 use crate::field::FieldId;
 use crate::index::entry::Entry;
 use crate::index::gathering::Gathering;
@@ -57,7 +57,13 @@ struct Swap<D> {
 
 impl<D> Update<D> {
     pub(super) fn memory(&self) -> usize {
-        self.before.memory() + self.after.memory()
+        let read = match &self.phase {
+            Phase::Reading(Reading { before, after, .. }) => {
+                before.indexed_bytes + after.as_ref().map_or(0, |it| it.indexed_bytes)
+            }
+            Phase::Gathering(_) | Phase::Changing => 0,
+        };
+        read + self.before.memory() + self.after.memory()
     }
 
     fn has_ended(&self) -> bool {
@@ -111,6 +117,22 @@ impl<R: Records, D: Document> Index<R, D> {
         }
         self.update = (!update.has_ended()).then_some(update);
         spent
+    }
+
+    /// Fails while a document is left out because of a [limit](crate::limits). A query might miss
+    /// that one, although all its values fit their fields.
+    pub fn check_complete(&self) -> Result<(), Error> {
+        let has_failures = self.counts.failures > 0;
+        let first = has_failures.then(|| self.first_with(&[record::OVER_LIMIT])).flatten();
+        let Some(record) = first else { return Ok(()) };
+        let Entry { key, failure, .. } = self.entry(record::id_at_end(record));
+        let why = failure.as_deref().expect("a document beyond a limit has failed");
+        Err(invalid!("The index cannot hold the key `{}`: {why}. Change or delete it", quoted(key)))
+    }
+
+    /// The bytes of the keys and the documents that it has read.
+    pub fn source_bytes(&self) -> usize {
+        self.source_bytes
     }
 
     /// Does the next small part of an update. Returns its steps.
@@ -197,10 +219,12 @@ impl<R: Records, D: Document> Index<R, D> {
         if let Some(new) = &new {
             self.counts.add(new);
             self.entry_bytes += new.memory();
+            self.source_bytes += new.source_bytes();
         }
         if let Some(old) = self.entries.replace(id, new.map(Arc::new)) {
             self.counts.subtract(&old);
             self.entry_bytes -= old.memory();
+            self.source_bytes -= old.source_bytes();
         }
         let removed = before.iter().filter(|record| !after.contains(record));
         let added = after.iter().filter(|record| !before.contains(record));

@@ -3,7 +3,8 @@
 use driftless_json::Steps;
 use driftless_search::limits::{
     DEFINITION_BYTES_MAX, DEPTH_MAX, DIMENSIONS_MAX, FIELDS_MAX, HITS_MAX, INDEXED_BYTES_MAX,
-    LISTED_MAX, PREFIXES_MAX, QUERY_BYTES_MAX, SORTED_BYTES_MAX, STEPS_MAX, WILDCARDS_MAX,
+    LISTED_MAX, PREFIXES_MAX, QUERY_BYTES_MAX, SORTED_BYTES_MAX, STEPS_MAX, VALUES_MAX,
+    WILDCARDS_MAX,
 };
 use driftless_search::{Definition, Error, Moment};
 
@@ -67,18 +68,41 @@ fn the_last_field_works_like_any_other() {
 
 #[test]
 fn documents_have_limits() {
-    let add = |definition: &str, value: Vec<u8>| {
-        let index = index_of(definition, [("k", hash(&[("f", value)]))]);
-        failure(&index).map_or(Ok(()), |reason| Err(Error::Invalid(reason)))
-    };
-    // Each value counts 8 bytes more.
-    check(INDEXED_BYTES_MAX / 2 - 8, INDEXED_BYTES_MAX, |bytes| {
-        add("SCHEMA f TEXT SORTABLE f AS g TAG SORTABLE", vec![b'x'; bytes])
+    let fields = numbered(FIELDS_MAX, |at| format!("f AS f{at} TEXT SORTABLE NOINDEX"));
+    // Each value counts 64 bytes more.
+    check(INDEXED_BYTES_MAX / FIELDS_MAX - 64, INDEXED_BYTES_MAX, |bytes| {
+        let document = hash(&[("f", vec![b'x'; bytes])]);
+        index_of(&format!("SCHEMA {fields}"), [("k", document)]).check_complete()
     });
-    check(INDEXED_BYTES_MAX / (4 * DIMENSIONS_MAX + 8), INDEXED_BYTES_MAX, |count| {
-        let fields = numbered(count, |at| vector_field(&format!("f AS v{at}"), DIMENSIONS_MAX));
-        add(&format!("SCHEMA {fields}"), vec![1; DIMENSIONS_MAX])
+    check(VALUES_MAX, VALUES_MAX, |count| {
+        let document = json(&format!("[{}0]", "0,".repeat(count - 1)));
+        index_of("ON JSON SCHEMA $ AS n NUMERIC NOINDEX", [("k", document)]).check_complete()
     });
+}
+
+#[test]
+fn a_long_text_is_indexed_to_its_last_word() {
+    let text = "minutes of meeting ".repeat(60_000) + "adjourned";
+    let index = index_of("SCHEMA body TEXT", [("k", hash(&[("body", text)]))]);
+    assert_eq!(search(&index, &words("adjourned")).unwrap().total, 1);
+}
+
+#[test]
+fn only_a_document_beyond_a_limit_makes_an_index_incomplete() {
+    let mut index = empty("ON JSON SCHEMA $..*..*..*..*..zz AS a TAG $.n AS n NUMERIC");
+    index.update(b"wrong", Some(json(r#"{"n":"many"}"#)));
+    assert_eq!(index.check_complete(), Ok(()));
+    let deep = json(&format!("{}1{}", r#"{"a":"#.repeat(120), "}".repeat(120)));
+    for remedy in [None, Some(json("{}")), Some(json(r#"{"n":"many"}"#))] {
+        index.update(b"deep", Some(deep.clone()));
+        assert_eq!(
+            index.check_complete().unwrap_err().to_string(),
+            "The index cannot hold the key `deep`: field `a`: the path visits the document too \
+             many times. Change or delete it"
+        );
+        index.update(b"deep", remedy);
+        assert_eq!(index.check_complete(), Ok(()));
+    }
 }
 
 #[test]

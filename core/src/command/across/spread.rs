@@ -168,16 +168,7 @@ impl<'a> Spread<'a> {
 
     /// MGET, DEL and their like: each partition gets its own keys.
     fn split(&self, how: Merge, rounds: &mut Rounds) -> Pending {
-        let mut parts: BTreeMap<PartitionId, Vec<&[u8]>> = BTreeMap::new();
-        for Named { home, at, spec, .. } in &self.keys {
-            let words = parts.entry(*home).or_insert_with(|| [self.args.at(0)].into());
-            words.extend((*at..at + spec.step()).map(|at| self.args.at(at)));
-        }
-        // The path of JSON.MGET stands behind all keys.
-        let end = self.keys.last().map_or(0, |last| last.at + last.spec.step());
-        for words in parts.values_mut() {
-            words.extend(self.args.iter().skip(end));
-        }
+        let parts = self.parts();
         let homes: Vec<PartitionId> = parts.keys().copied().collect();
         let order = self.keys.iter().map(|it| homes.partition_point(|home| *home < it.home));
         let calls = rounds.collect(|rounds| {
@@ -189,20 +180,29 @@ impl<'a> Spread<'a> {
         Pending::Split(calls, how, order.collect())
     }
 
-    /// JSON.MSET: no document may change if another one fails, so each is tried first.
+    /// The command for each partition, with only the keys of that one.
+    fn parts(&self) -> BTreeMap<PartitionId, Vec<&'a [u8]>> {
+        let mut parts: BTreeMap<PartitionId, Vec<&[u8]>> = BTreeMap::new();
+        for Named { home, at, spec, .. } in &self.keys {
+            let words = parts.entry(*home).or_insert_with(|| [self.args.at(0)].into());
+            words.extend((*at..at + spec.step()).map(|at| self.args.at(at)));
+        }
+        // The path of JSON.MGET stands behind all keys.
+        let end = self.keys.last().map_or(0, |last| last.at + last.spec.step());
+        for words in parts.values_mut() {
+            words.extend(self.args.iter().skip(end));
+        }
+        parts
+    }
+
+    /// JSON.MSET: no document may change if another one fails, so each partition tries its part
+    /// first. Its keys share one limit of steps, so a try of each key alone would prove nothing.
     fn set_documents(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
         let try_each = |rounds: &mut Rounds| {
-            let mut by_key: Vec<_> = self.keys.iter().collect();
-            by_key.sort_by_key(|named| named.key);
-            let mut groups: Vec<_> = by_key.chunk_by(|a, b| a.key == b.key).collect();
-            groups.sort_by_key(|group| group[0].at);
-            for group in groups {
-                let places = group.iter().flat_map(|it| it.at..it.at + it.spec.step());
-                let words: Vec<_> =
-                    [0].into_iter().chain(places).map(|at| self.args.at(at)).collect();
+            for (home, words) in self.parts() {
                 let call =
                     Call { action: Action::Try, words: &encode(&words), ..self.command.call() };
-                rounds.add(group[0].home, &call, false);
+                rounds.add(home, &call, false);
             }
         };
         let error = probe.ask(rounds, try_each)?.into_iter().find(|it| it.starts_with(b"-"));

@@ -577,7 +577,7 @@ impl Caller {
         budget.set_stores(spec.has(DENYOOM));
         let write = Queued { spec, keyspace, args: *args };
         let visited = self.detour.write(&write, store, (*applying, budget), reply)?;
-        Ok(visited.saturating_add(core::mem::take(&mut self.saved)))
+        Ok(spec.items_in_script(visited).saturating_add(core::mem::take(&mut self.saved)))
     }
 }
 

@@ -65,6 +65,10 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
         }
         // Programs name their next key by the number of documents.
         _ if matches!(plan, Plan::Describe) && !index.is_loading() => {}
+        IndexState::Ready if let Err(error) = index.contents.check_complete() => {
+            put_error(&error, reply);
+            return Ok(());
+        }
         IndexState::Ready => {}
         IndexState::OutOfMemory => return Err(NO_MEMORY.into()),
         IndexState::Building => {

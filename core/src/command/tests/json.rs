@@ -250,3 +250,32 @@ fn a_costly_path_leaves_the_turn_also_in_a_transaction() {
         assert_eq!(leader.store.digest(), before);
     }
 }
+
+#[test]
+fn a_document_adds_to_the_limit_once_except_in_the_earlier_edition() {
+    let text = format!(r#"["{}",0]"#, "x".repeat(1 << 20));
+    let write = format!("JSON.MSET{}", " d $[1] 1".repeat(200));
+    let read = format!("JSON.MGET{} [1]", " d".repeat(200));
+    let too_long = "-ERR the path visits the document too many times";
+    let all = format!("*200{}", " $1 1".repeat(200));
+    for (level, expected) in [
+        (Level::RELEASE_0_7, ["+OK", "$1 1", &all]),
+        (Level::RELEASE_0_8, [too_long, "$1 0", too_long]),
+    ] {
+        let mut leader = Leader { level, ..Leader::new() };
+        leader.line(&format!("JSON.SET d $ {text}"));
+        assert_eq!([&write, "JSON.GET d [1]", &read].map(|line| leader.line(line)), expected);
+    }
+}
+
+#[test]
+fn a_script_counts_more_items_for_a_write_except_in_the_earlier_edition() {
+    for (name, level, expected) in [
+        ("json.set", Level::RELEASE_0_7, [0, 10]),
+        ("json.set", Level::RELEASE_0_8, [16, 96]),
+        ("set", Level::RELEASE_0_8, [0, 10]),
+    ] {
+        let spec = crate::command::lookup(name.as_bytes()).expect("it is a command").at(level);
+        assert_eq!([0, 10].map(|visited| spec.items_in_script(visited)), expected, "{name}");
+    }
+}

@@ -107,6 +107,11 @@ impl Outbox {
         self.queue.is_empty()
     }
 
+    /// The bytes of its commands.
+    pub(crate) fn bytes(&self) -> usize {
+        self.queue.bytes()
+    }
+
     /// Whether its limits keep a command out. Costly writes leave half of the places to others.
     #[inline]
     pub(crate) fn busy(&self, spec: &Spec, config: &EngineConfig) -> bool {

@@ -15,8 +15,8 @@ mod large_writes;
 pub(super) mod usage;
 
 use crate::command::{self, Built, DraftLimits, Quota};
-use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
+use crate::context::{Context, Origin};
 use crate::ids::Index;
 use crate::replica::apply::script_caches::Retention;
 use crate::replica::base::Base;
@@ -187,6 +187,31 @@ impl Replica {
         }
         let expected = (open as u64 + 1) * built.last * senders;
         expected > free / self.memory.portion.replicas
+    }
+
+    /// Whether the open writes are likely to fill half of its part of the free memory, once they
+    /// are indexed. Then the next one waits, because no report shows that memory yet. The other
+    /// half is for the keys that are applied and not indexed, and for the error of the estimate.
+    #[inline]
+    pub(crate) fn awaits_index_memory(&self, outbox: &Outbox, context: &Context<'_>) -> bool {
+        self.base.store.index_weight() > 0 && self.outgrows_by_indexes(outbox, context)
+    }
+
+    #[inline(never)]
+    fn outgrows_by_indexes(&self, outbox: &Outbox, context: &Context<'_>) -> bool {
+        let Self { base, memory, waiters, .. } = self;
+        let Some(free) = free_memory(base, context) else { return false };
+        let senders = context.ring.row(base.id).nodes().count() as u64;
+        let taken = base.raft.log.bytes_after(base.applied) + base.batch.bytes() as u64;
+        let open = taken + outbox.bytes() as u64 * senders;
+        let expected = open.saturating_mul(1 + base.store.index_weight());
+        if expected <= free / memory.portion.replicas / 2 {
+            return false;
+        }
+        // Each node may have one open write, so none starves, or waits for a lost majority.
+        base.batch.len() > 0
+            || outbox.commands().open_writes() > 0
+            || waiters.iter().any(|it| matches!(it.origin, Origin::Client(_) | Origin::Engine(..)))
     }
 }
 

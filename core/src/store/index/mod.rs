@@ -59,6 +59,8 @@ pub(super) struct Indexes {
     catalog_digest: u128,
     /// The keyspaces whose tables keep their names in order.
     ordered: KeyspaceSet,
+    /// See [`Store::index_weight`].
+    weight: u64,
     /// Whether the last drain has left noted keys.
     has_backlog: bool,
     /// Whether any table is watched, or anything is `retired`.
@@ -118,6 +120,12 @@ impl Store {
         }
         let indexes = self.indexes.all.iter().map(|index| index.contents.memory());
         indexes.chain(self.watches().map(Watch::memory)).sum()
+    }
+
+    /// About the bytes that its search indexes take for each byte of a write. 0 without any.
+    #[inline]
+    pub(crate) fn index_weight(&self) -> u64 {
+        self.indexes.weight
     }
 
     /// The indexes that are dropped, for another thread to free.

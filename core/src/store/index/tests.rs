@@ -160,3 +160,24 @@ fn a_drain_ends_after_its_steps() {
     assert!((10..20).contains(&turns), "{turns} turns");
     assert_eq!(store.audit_indexes(), Ok(2));
 }
+
+#[test]
+fn the_weight_is_what_indexes_add_to_each_byte() {
+    let tag = "x".repeat(10_000);
+    let weight = |definitions: &[&str], keys: u64| {
+        let mut store = Store::new(7);
+        for number in 0..keys {
+            let field = Field { name: b"t", value: tag.as_bytes(), expires_at: None };
+            set_field(&format!("a{number}"), field, &mut store, Version(number));
+        }
+        define(definitions, &mut store, Version(keys));
+        store.keep_indexes(AT_ONCE);
+        store.index_weight()
+    };
+    let [once, again] = ["once SCHEMA t TAG", "again SCHEMA t TAG"];
+    assert_eq!(weight(&[], 100), 0);
+    assert_eq!(weight(&[once], 0), 8);
+    assert_eq!(weight(&[once], 100), 2);
+    assert_eq!(weight(&[once, again], 100), 3);
+    assert_eq!(weight(&["thrice SCHEMA t TAG t AS u TAG t AS v TAG"], 100), 4);
+}

@@ -17,6 +17,9 @@ use crate::store::index::{
 
 /// The work of adding a name, in the steps of `driftless_search`.
 const NAME_STEPS: u64 = 512;
+/// The [weight](Store::index_weight) of an empty index. It counts like this many bytes of keys.
+const FIRST_WEIGHT: usize = 8;
+const FIRST_BYTES: usize = 1 << 10;
 
 /// What one call may do.
 #[derive(Clone, Copy, Debug)]
@@ -93,6 +96,7 @@ impl Store {
         for index in &mut all {
             self.fill(index, &mut steps);
         }
+        self.indexes.weight = self.weight_of(&all) as u64;
         self.indexes.all = all;
         for keyspace in upkeep.ordered.iter() {
             self.fill_names(keyspace, &mut steps);
@@ -158,6 +162,19 @@ impl Store {
     fn has_new_catalog(&self) -> bool {
         let version = || self.get(INDEXES).map(|value| value.version);
         !self.follows_catalog() && version() != self.indexes.catalog_version
+    }
+
+    /// The next writes may all go to the heaviest index, or several indexes may cover each key.
+    fn weight_of(&self, all: &[SearchIndex]) -> usize {
+        let mut heaviest = 0;
+        let mut sum = 0;
+        for SearchIndex { contents, .. } in all {
+            let memory = contents.memory();
+            let source = contents.source_bytes() + FIRST_BYTES;
+            heaviest = heaviest.max((memory + FIRST_WEIGHT * FIRST_BYTES).div_ceil(source));
+            sum += memory;
+        }
+        heaviest.max(sum.div_ceil(self.live_memory() + FIRST_BYTES))
     }
 
     fn search_watch(&self) -> Option<&Watch> {

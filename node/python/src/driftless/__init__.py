@@ -2,5 +2,14 @@
 
 from ._client import Client
 from ._errors import DriftlessError, RefusedError, UnavailableError, UnknownOutcomeError
+from ._search import Hit, Page
 
-__all__ = ["Client", "DriftlessError", "RefusedError", "UnavailableError", "UnknownOutcomeError"]
+__all__ = [
+    "Client",
+    "DriftlessError",
+    "Hit",
+    "Page",
+    "RefusedError",
+    "UnavailableError",
+    "UnknownOutcomeError",
+]

@@ -3,12 +3,14 @@
 import json
 import math
 import ssl
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Self
 from urllib.parse import urlencode
 
-from ._codec import decode_value, decode_word, encode_value, encode_word, to_bytes
+from ._codec import Word, decode_value, decode_word, encode_value, encode_word, to_bytes
+from ._errors import RefusedError
 from ._router import Router
+from ._search import Page
 from ._transport import Address, Request, Transport
 
 KEYS_PER_PAGE = 1_000
@@ -62,8 +64,13 @@ class Client:
         self._run("SET", key, encode_value(value), *expiry, writes=True)
 
     def get(self, key: str, default: object = None) -> Any:
-        """Returns the value of a key, or `default` if it does not exist."""
-        reply = self._run("GET", key, writes=False)
+        """Returns the value or the JSON document of a key, or `default` if it does not exist."""
+        try:
+            reply = self._run("GET", key, writes=False)
+        except RefusedError as error:
+            if "WRONGTYPE" not in str(error):
+                raise
+            reply = self._run("JSON.GET", key, writes=False)
         return default if reply is None else decode_value(decode_word(reply))
 
     def delete(self, key: str) -> bool:
@@ -78,6 +85,32 @@ class Client:
             yield from map(decode_word, page["keys"])
             query["cursor"] = page["cursor"]
 
+    def search(
+        self,
+        index: str,
+        query: str = "*",
+        *,
+        params: Mapping[str, Word] | None = None,
+        sort_by: str | None = None,
+        descending: bool = False,
+        offset: int = 0,
+        limit: int = 10,
+    ) -> Page:
+        """Runs `FT.SEARCH` in dialect 2. Put the input of users into `params`, as `$name`."""
+        words: list[Word] = ["FT.SEARCH", index, query, "LIMIT", offset, limit, "DIALECT", 2]
+        if params:
+            words += ["PARAMS", 2 * len(params), *(it for pair in params.items() for it in pair)]
+        if sort_by is not None:
+            words += ["SORTBY", sort_by, "DESC" if descending else "ASC"]
+        return Page.parse(self.call(*words, read_only=True))
+
+    def call(self, *words: Word, read_only: bool = False) -> Any:
+        """Runs any data command, such as `FT.CREATE`, and returns the answer of `POST /command`.
+
+        `read_only` says that it changes nothing. Then it is also repeated if its reply is lost.
+        """
+        return self._send(words, None, writes=not read_only)
+
     def close(self) -> None:
         """Closes the idle connections."""
         self._transport.close()
@@ -90,9 +123,11 @@ class Client:
 
     def _run(self, command: str, key: str, *arguments: str, writes: bool) -> Any:
         # A path could not hold every key: the empty one, a long one, or ".." behind a proxy.
-        words = [encode_word(word) for word in (command, key, *arguments)]
-        body = json.dumps(words, ensure_ascii=False).encode()
-        return self._router.send(Request("/command", body, to_bytes(key), writes))["answer"]
+        return self._send((command, key, *arguments), to_bytes(key), writes=writes)
+
+    def _send(self, words: Iterable[Word], key: bytes | None, *, writes: bool) -> Any:
+        body = json.dumps([encode_word(word) for word in words], ensure_ascii=False).encode()
+        return self._router.send(Request("/command", body, key, writes))["answer"]
 
 
 def _check_seconds(**durations: float) -> None:

@@ -4,6 +4,9 @@ import json
 from typing import Any, NoReturn
 from urllib.parse import quote, unquote
 
+#: An argument of a command.
+Word = str | bytes | int | float
+
 
 def encode_value(value: object) -> str:
     """Returns JSON, but a string without quotes unless it would then be read as JSON."""
@@ -26,8 +29,10 @@ def to_bytes(text: str) -> bytes:
     return text.encode(errors="surrogateescape")
 
 
-def encode_word(text: str) -> str | dict[str, str]:
-    raw = to_bytes(text)
+def encode_word(word: Word) -> str | dict[str, str]:
+    if isinstance(word, int | float):
+        return str(word)
+    raw = word if isinstance(word, bytes) else to_bytes(word)
     try:
         return raw.decode()
     except UnicodeDecodeError:

@@ -11,6 +11,7 @@ use tonic::{Request, Response, Status};
 use super::watch::Changes;
 use super::{sessions, status};
 use crate::answer::Answer;
+use crate::doors::value::find_text;
 use crate::local_client::{CommandError, Expiry, Session, check_fits, starts_with};
 use crate::proto::operation::Operation;
 use crate::proto::outcome::Outcome;
@@ -155,7 +156,7 @@ async fn one(
 }
 
 async fn get(session: &mut Session, request: GetRequest) -> Result<GetResponse, CommandError> {
-    let found = session.get_with_expiry(&request.key).await?;
+    let found = find_text(session, &request.key).await?;
     let (value, expiry) = found.unzip();
     let ttl_ms = match expiry {
         Some(Expiry::After(left)) => Some(left.as_millis() as u64),

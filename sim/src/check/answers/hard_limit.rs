@@ -1,9 +1,9 @@
-//! **`HardLimit`**: once all nodes know the memory limit of a node, no writes take its keys beyond
-//! the hard limit, however many are in flight.
+//! **`HardLimit`**: once all nodes know the memory limit of a node, no writes take its keys and
+//! indexes beyond the hard limit, however many are in flight.
 //!
 //! The keys are measured in the stores. Only scenarios have enough of them to come near that limit.
 //!
-//! Finds: `DraftWithoutQuota`.
+//! Finds: `DraftWithoutQuota`, `OpenWritesHideTheirIndexes`.
 
 /// The name in violations.
 pub(crate) const NAME: &str = "HardLimit";

@@ -47,6 +47,8 @@ struct Sample {
     all: u64,
     /// The bytes of the keys that count towards its limits in any case.
     least: u64,
+    /// The bytes of the indexes of those keys.
+    indexes: u64,
     /// Whether it expects to free memory by itself.
     may_evict: bool,
     /// The limits of its node.
@@ -67,6 +69,7 @@ impl Sizes {
         for (_, old) in self.engines.range_mut((place.0, 0)..(place.0 + 1, 0)) {
             if let Some((_, last)) = old.samples.last_mut().filter(|_| old.boot != boot) {
                 last.least = 0;
+                last.indexes = 0;
             }
         }
         let series = self.engines.entry(place).or_default();
@@ -77,6 +80,7 @@ impl Sizes {
         let mut keys = 0;
         let mut all = 0;
         let mut least = 0;
+        let mut indexes = 0;
         let mut overhead = 0;
         for view in engine.partitions().filter_map(|id| engine.view(id)) {
             let id = view.partition;
@@ -94,7 +98,10 @@ impl Sizes {
             if !engine.ring().reshard().is_some_and(|reshard| reshard.to.has(id)) {
                 // A follower of a cache may be catching up.
                 let leads = view.role == Role::Leader && view.has_caught_up();
-                least += if leads || capacity.policy == Policy::NoEviction { stored } else { 0 };
+                if leads || capacity.policy == Policy::NoEviction {
+                    least += stored;
+                    indexes += own - stored;
+                }
                 keys += if series.owed.contains_key(&id) { own.min(newest.1) } else { own };
                 all +=
                     own.max(newest.1) + if view.applied < view.last { view.log_bytes } else { 0 };
@@ -114,8 +121,9 @@ impl Sizes {
         let Capacity { memory, disk, .. } = *capacity;
         keys += overhead.saturating_sub(memory / OVERHEAD_PART / u64::from(engines));
         let may_evict = engine.usage().evictable > 0;
-        let sample =
-            Sample { keys: keys + eventual, all: all + eventual, least, may_evict, memory, disk };
+        keys += eventual;
+        all += eventual;
+        let sample = Sample { keys, all, least, indexes, may_evict, memory, disk };
         if series.samples.last().is_none_or(|(_, last)| *last != sample) {
             series.samples.push((now, sample));
         }
@@ -134,9 +142,9 @@ impl Sizes {
         self.peak(node, since, |it| it.all)
     }
 
-    /// The bytes of keys that a node surely has.
+    /// The bytes of keys and indexes that a node surely has.
     pub(crate) fn least_bytes(&self, node: usize) -> u64 {
-        self.peak(node, Time::MAX, |it| it.least)
+        self.peak(node, Time::MAX, |it| it.least + it.indexes)
     }
 
     /// Since when all engines of a node have had this memory limit.

@@ -5,12 +5,14 @@
 //!
 //! **Invariant: a write changes no key until all its new texts are built and claimed.**
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use driftless_json::{Document, Edit, Limit, Matches, Path, Steps, Value};
 
+use crate::command::edition::Edition;
 use crate::command::run::{Apply, Done, Keys, Stop, View};
+use crate::command::spec::Spec;
 use crate::command::types::json::fault::NO_KEY;
 use crate::resp::{Args, Reply};
 use crate::store::Type;
@@ -19,6 +21,8 @@ use crate::store::Type;
 /// the limit of a script, so these numbers are part of the format of the log.
 const STEPS_OF_READ_ITEM: u64 = 128;
 const STEPS_OF_WRITE_ITEM: u64 = 1024;
+/// What a script counts for any write, however small its document is.
+const ITEMS_OF_WRITE: usize = 16;
 /// The steps for parsing a byte of an argument.
 const STEPS_OF_PARSED_BYTE: usize = 2;
 
@@ -26,15 +30,42 @@ const STEPS_OF_PARSED_BYTE: usize = 2;
 pub(super) const DOCUMENT_MOST: usize = 63 << 20;
 const TOO_LONG: &str = "ERR the document would have more than 63 MB";
 
-/// One read.
-pub(super) struct Read<'v> {
-    view: View<'v>,
-    pub(super) steps: Steps,
+impl Spec {
+    /// The items that a script counts for a write which has `visited` some. Those of documents
+    /// count as in a read. Otherwise a loop of them would run for eight times as long as others.
+    pub(in crate::command) fn items_in_script(&self, visited: usize) -> usize {
+        if !self.is_of_documents() || self.edition == Edition::Earlier {
+            return visited;
+        }
+        let weight = (STEPS_OF_WRITE_ITEM / STEPS_OF_READ_ITEM) as usize;
+        visited.saturating_mul(weight).saturating_add(ITEMS_OF_WRITE)
+    }
 }
 
-impl<'v> Read<'v> {
+/// The keys whose documents have added to the steps that a command may take.
+#[derive(Default)]
+struct Allowed<'a>(BTreeSet<&'a [u8]>);
+
+impl<'a> Allowed<'a> {
+    /// A document counts once, however often the command names it. In the earlier edition, it
+    /// counts each time.
+    fn add(&mut self, name: &'a [u8], text: &[u8], edition: Edition, steps: &mut Steps) {
+        if edition == Edition::Earlier || self.0.insert(name) {
+            steps.allow(text.len());
+        }
+    }
+}
+
+/// One read.
+pub(super) struct Read<'a, 'v> {
+    view: View<'v>,
+    pub(super) steps: Steps,
+    allowed: Allowed<'a>,
+}
+
+impl<'a, 'v> Read<'a, 'v> {
     /// Lets `read` write the reply, and takes that back if it stops.
-    pub(super) fn run<'a>(
+    pub(super) fn run(
         args: &Args<'a>,
         view: &View<'v>,
         reply: &mut Reply<'_>,
@@ -45,20 +76,21 @@ impl<'v> Read<'v> {
         steps.allow(bytes_of(args));
         steps.take(bytes_of(args) * STEPS_OF_PARSED_BYTE)?;
         let start = reply.bytes_len();
-        read(&mut Self { view: *view, steps }, reply).inspect_err(|_| reply.truncate(start))
+        let mut this = Self { view: *view, steps, allowed: Allowed::default() };
+        read(&mut this, reply).inspect_err(|_| reply.truncate(start))
     }
 
     /// The text of a document.
-    pub(super) fn document(&mut self, name: &[u8]) -> Result<Option<&'v [u8]>, Stop<'static>> {
+    pub(super) fn document(&mut self, name: &'a [u8]) -> Result<Option<&'v [u8]>, Stop<'static>> {
         let text = self.view.look_module_text(name, Type::Json)?;
-        self.steps.allow(text.map_or(0, <[u8]>::len));
+        self.allowed.add(name, text.unwrap_or_default(), self.view.edition, &mut self.steps);
         Ok(text)
     }
 
     /// The matches of a path. `None` without the key.
     pub(super) fn select(
         &mut self,
-        name: &[u8],
+        name: &'a [u8],
         path: &Path,
     ) -> Result<Option<Matches<'v>>, Stop<'static>> {
         let Some(text) = self.document(name)? else { return Ok(None) };
@@ -80,6 +112,7 @@ fn bytes_of(args: &Args<'_>) -> usize {
 pub(super) struct Write<'a, 'k> {
     keys: Keys<'k>,
     steps: Steps,
+    allowed: Allowed<'a>,
     /// The new texts, by the names of their keys. `None` removes the key.
     drafts: BTreeMap<&'a [u8], Option<Vec<u8>>>,
     /// The bytes by which the documents grow, and those of the arguments, which need no claim.
@@ -101,7 +134,8 @@ impl<'a, 'k> Write<'a, 'k> {
         let mut steps = Steps::new((items as u64).saturating_mul(STEPS_OF_WRITE_ITEM));
         let free = bytes_of(args);
         steps.allow(free);
-        let mut this = Self { keys, steps, drafts: BTreeMap::new(), grown: 0, free, returned: 0 };
+        let (allowed, drafts) = <_>::default();
+        let mut this = Self { keys, steps, allowed, drafts, grown: 0, free, returned: 0 };
         let result = write(&mut this);
         if !matches!(result, Err(Stop::Long)) {
             this.keys.afford((this.steps.taken() / STEPS_OF_WRITE_ITEM) as usize)?;
@@ -142,7 +176,7 @@ impl<'a, 'k> Write<'a, 'k> {
         edit: impl FnOnce(&[u8], &mut Edit<'new>, &mut Steps) -> Result<R, Stop<'a>>,
     ) -> Result<R, Stop<'a>> {
         let old = text_of(name, &self.drafts, &self.keys)?.ok_or(NO_KEY)?;
-        self.steps.allow(old.len());
+        self.allowed.add(name, old, self.keys.spec.edition, &mut self.steps);
         let mut changes = Edit::default();
         let result = edit(old, &mut changes, &mut self.steps)?;
         if changes.count() > 0 {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
-use crate::command::{self, Cursor, DBSIZE, Merge, Scope, Spec, Unresolved};
+use crate::command::{self, Cursor, DBSIZE, Growth, Merge, Scope, Spec, Unresolved};
 use crate::context::{Context, Origin, Request, sample_options, writes};
 use crate::engine::clients::Asked;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of_flush};
@@ -548,6 +548,8 @@ fn is_full(
                     || writes(spec)
                         && spec.builds()
                         && replica.awaits_quota(&partition.outbox, context)
+                    || spec.growth != Growth::None
+                        && replica.awaits_index_memory(&partition.outbox, context)
             }
             None => partition.eventual.as_ref().is_some_and(|it| {
                 it.is_full(config) || (it.has_commands() && is_crowded(it.holding().commands))
