@@ -7,6 +7,11 @@ mod change;
 mod info;
 pub(crate) mod valkey;
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+
+use driftless_core::command::contents::each_index;
+use driftless_core::store::Store;
 use driftless_search::{Definition, Field};
 
 pub use change::Change;
@@ -25,8 +30,6 @@ pub const UNDECODED: &str = "its record in the RDB file has an unknown form";
 /// Why an index cannot be copied, although FT.CREATE would take its definition.
 pub const HAS_SYNONYMS: &str = "it has synonyms, which are not supported";
 /// The same.
-pub const HAS_ALIAS: &str = "it has an alias, and aliases are not supported";
-/// The same.
 pub const IS_PHONETIC: &str = "it has a PHONETIC field, and those are not supported";
 /// The same.
 pub const ELSEWHERE: &str = "it is not in database 0, and only keyspace 0 has indexes";
@@ -38,6 +41,8 @@ pub struct Index {
     pub name: Vec<u8>,
     /// The arguments of FT.CREATE behind the name, or else why it cannot be created.
     pub definition: Result<Words, String>,
+    /// Its other names. `None` if its source does not tell them.
+    pub aliases: Option<BTreeSet<Vec<u8>>>,
 }
 
 impl Index {
@@ -45,18 +50,44 @@ impl Index {
     /// later release may know more options.
     pub fn of_arguments<W: AsRef<[u8]>>(arguments: &[W]) -> Option<Self> {
         let (name, rest) = arguments.split_first()?;
-        Some(Self { name: name.as_ref().to_vec(), definition: Ok(owned(rest)) })
+        Some(Self { name: name.as_ref().to_vec(), definition: Ok(owned(rest)), aliases: None })
+    }
+
+    /// Those in the keys of a partition.
+    pub fn all_in(store: &Store) -> Vec<Self> {
+        let mut all = Vec::new();
+        let Ok(()) = each_index(store, |arguments, aliases| {
+            all.extend(Self::of_arguments(arguments).map(|index| index.with_aliases(aliases)));
+            Ok::<_, Infallible>(())
+        });
+        all
     }
 
     /// An index of another server, which may have options that Driftless lacks.
     pub(crate) fn checked(name: &[u8], definition: Result<Words, String>) -> Self {
         let definition = definition.and_then(|words| parse(&words).map(|_| words));
-        Self { name: name.to_vec(), definition }
+        Self { name: name.to_vec(), definition, aliases: None }
+    }
+
+    /// The same index, which has these aliases and no others.
+    #[must_use]
+    pub fn with_aliases<W: AsRef<[u8]>>(self, aliases: &[W]) -> Self {
+        Self { aliases: Some(owned(aliases).into_iter().collect()), ..self }
+    }
+
+    /// The aliases that it is known to have.
+    pub fn known_aliases(&self) -> impl Iterator<Item = &[u8]> {
+        self.aliases.iter().flatten().map(Vec::as_slice)
+    }
+
+    /// Whether this is one of those.
+    pub fn has_alias(&self, alias: &[u8]) -> bool {
+        self.aliases.as_ref().is_some_and(|aliases| aliases.contains(alias))
     }
 
     /// An index that cannot be created, for this reason.
     pub fn left_out(name: &[u8], why: &str) -> Self {
-        Self { name: name.to_vec(), definition: Err(why.to_owned()) }
+        Self { name: name.to_vec(), definition: Err(why.to_owned()), aliases: None }
     }
 
     /// Stands for the indexes whose names are unknown, for this reason.
@@ -119,8 +150,24 @@ impl Index {
                 return self.clone();
             }
         }
-        Self::checked(&self.name, Ok([words, fields].concat()))
+        let extended = Definition::extended(&borrowed(words), &borrowed(fields));
+        let definition = extended.map(|_| [words, fields].concat()).map_err(|it| described(&it));
+        Self { definition, ..self.clone() }
     }
+
+    /// The FT.ALTER that turns another index into this one, if there is such a command.
+    pub fn alteration_of(&self, former: &Self) -> Option<Vec<&[u8]>> {
+        let (Ok(own), Ok(formers)) = (&self.definition, &former.definition) else { return None };
+        let added = borrowed(own.strip_prefix(&formers[..])?);
+        Definition::extended(&borrowed(formers), &added).ok()?;
+        Some([&[b"FT.ALTER".as_slice(), &self.name, b"SCHEMA", b"ADD"], &added[..]].concat())
+    }
+}
+
+/// The place of the index that a command means by a name, which may be an alias.
+pub fn position_behind(indexes: &[Index], name: &[u8]) -> Option<usize> {
+    let named = indexes.iter().position(|index| index.name == name);
+    named.or_else(|| indexes.iter().position(|index| index.has_alias(name)))
 }
 
 /// A name as messages show it between quotes. Dots mark the cut of a long one.
@@ -190,10 +237,17 @@ impl<'d> FieldMeaning<'d> {
     }
 }
 
-/// The error may quote the words, so it loses its control characters.
 fn parse(words: &[Vec<u8>]) -> Result<Definition, String> {
-    let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
-    Definition::parse(&words).map_err(|error| error.to_string().replace(char::is_control, "?"))
+    Definition::parse(&borrowed(words)).map_err(|error| described(&error))
+}
+
+/// The error may quote the words, so it loses its control characters.
+fn described(error: &driftless_search::Error) -> String {
+    error.to_string().replace(char::is_control, "?")
+}
+
+fn borrowed(words: &[Vec<u8>]) -> Vec<&[u8]> {
+    words.iter().map(Vec::as_slice).collect()
 }
 
 /// Appends an option, the number of its items, and those.
@@ -233,7 +287,9 @@ pub(crate) mod tests {
             ("SCHEMA t TEXT", "STOPWORDS 0 SCHEMA t TEXT", false),
             ("SCHEMA t TAG", "SCHEMA t TAG SEPARATOR ;", false),
             ("SCHEMA t TAG", "PREFIX 1 a SCHEMA t TAG", false),
-            ("SCHEMA t GEO", "SCHEMA t GEO", false),
+            ("SCHEMA t GEO", "SCHEMA t AS t geo", true),
+            ("SCHEMA t GEO", "SCHEMA t NUMERIC", false),
+            ("SCHEMA t GEOSHAPE", "SCHEMA t GEOSHAPE", false),
         ] {
             assert_eq!(index(one).is_like(&index(other)), is_like, "{one} and {other}");
         }
@@ -261,8 +317,11 @@ pub(crate) mod tests {
         let once = index("ON JSON SCHEMA $.t TAG").with_fields(&fields);
         assert_eq!(once, index("ON JSON SCHEMA $.t TAG $.n AS n NUMERIC"));
         assert_eq!(once.with_fields(&fields), once);
-        let warning = once.with_fields(&owned(&["$.g", "GEO"])).warning();
-        let expected = "leaves out the index \"i\": The field type GEO is not supported";
+        let alter = once.alteration_of(&index("ON JSON SCHEMA $.t TAG")).unwrap();
+        assert_eq!(alter.join(&b' '), b"FT.ALTER i SCHEMA ADD $.n AS n NUMERIC");
+        assert_eq!(index("SCHEMA t TAG SORTABLE").alteration_of(&index("SCHEMA t TAG")), None);
+        let warning = once.with_fields(&owned(&["$.g", "GEOSHAPE"])).warning();
+        let expected = "leaves out the index \"i\": The field type GEOSHAPE is not supported";
         assert_eq!(warning.as_deref(), Some(expected));
     }
 }

@@ -1,4 +1,4 @@
-//! The arguments of FT.CREATE.
+//! The arguments of FT.CREATE and FT.ALTER.
 //!
 //! **Invariant: what a release has accepted here, all later ones accept.** Logs and snapshots hold
 //! these arguments.
@@ -52,9 +52,7 @@ impl Definition {
         while !words.take("SCHEMA") {
             definition.take_option(words)?;
         }
-        while !words.0.is_empty() {
-            definition.add(Field::take(words, definition.is_on_json)?)?;
-        }
+        definition.take_fields(words)?;
         if definition.fields.is_empty() {
             return Err(invalid!("Fields arguments are missing"));
         }
@@ -62,6 +60,40 @@ impl Definition {
             definition.prefixes = vec![Vec::new()];
         }
         Ok(definition)
+    }
+
+    /// Reads the arguments of FT.ALTER behind the name of the index, and returns those of the new
+    /// fields.
+    pub fn added_fields<'w, 'a>(
+        words: &'w [&'a [u8]],
+        is_on_json: bool,
+    ) -> Result<&'w [&'a [u8]], Error> {
+        let words = &mut Words(words);
+        if words.take("SKIPINITIALSCAN") {
+            return Err(unsupported("SKIPINITIALSCAN"));
+        }
+        if !words.take("SCHEMA") {
+            return Err(invalid!("ALTER must be followed by SCHEMA"));
+        }
+        if !words.take("ADD") {
+            return Err(invalid!("Unknown action passed to ALTER SCHEMA"));
+        }
+        let head: [&[u8]; 3] = [b"ON", if is_on_json { b"JSON" } else { b"HASH" }, b"SCHEMA"];
+        Self::parse(&[&head, words.0].concat())?;
+        Ok(words.0)
+    }
+
+    /// Reads a definition whose arguments are followed by those of further fields. An altered index
+    /// is stored in that way, so each field has to mean what it means by itself.
+    pub fn extended(words: &[&[u8]], added: &[&[u8]]) -> Result<Self, Error> {
+        let mut apart = Self::parse(words)?;
+        apart.take_fields(&mut Words(added))?;
+        let together = Self::parse(&[words, added].concat())?;
+        let outline = |it: &Field| (it.name.clone(), it.type_name(), Vec::from_iter(it.flags()));
+        if !together.fields.iter().map(outline).eq(apart.fields.iter().map(outline)) {
+            return Err(invalid!("The name of a new field reads as an option of the last one"));
+        }
+        Ok(together)
     }
 
     /// Whether the name of a key has one of the prefixes.
@@ -117,6 +149,13 @@ impl Definition {
                 return Err(unsupported(option));
             }
             _ => return Err(invalid!("Unknown argument `{option}`")),
+        }
+        Ok(())
+    }
+
+    fn take_fields(&mut self, words: &mut Words<'_, '_>) -> Result<(), Error> {
+        while !words.0.is_empty() {
+            self.add(Field::take(words, self.is_on_json)?)?;
         }
         Ok(())
     }

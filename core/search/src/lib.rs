@@ -23,6 +23,7 @@ pub use definition::Definition;
 pub use error::Error;
 pub use field::Field;
 pub use index::{Content, Counts, Document, Failure, Index, Moment, Reader, Records};
+pub use index::{FieldFailures, Size};
 pub use query::Query;
 pub use ranking::{Hit, Ranking, Statistics};
 pub use request::Request;

@@ -144,13 +144,16 @@ pub fn each_shared<E>(
     events.map_or(Ok(()), |text| visit(Shared::Setting(EVENTS, &text.to_vec())))
 }
 
-/// Visits the arguments of FT.CREATE for each search index, from its name on, up to the first
-/// error. Each partition has all of them.
+/// Visits each search index, up to the first error: the arguments of its FT.CREATE from the name
+/// on, and its aliases. Each partition has all of them.
 pub fn each_index<E>(
     store: &Store,
-    mut visit: impl FnMut(&[&[u8]]) -> Result<(), E>,
+    mut visit: impl FnMut(&[&[u8]], &[&[u8]]) -> Result<(), E>,
 ) -> Result<(), E> {
-    Catalog::of(store).0.iter().try_for_each(|stored| visit(&stored.words().collect::<Vec<_>>()))
+    Catalog::of(store).0.iter().try_for_each(|listed| {
+        let aliases: Vec<_> = listed.aliases.iter().map(Vec::as_slice).collect();
+        visit(&listed.stored.words().collect::<Vec<_>>(), &aliases)
+    })
 }
 
 fn each_value<E>(

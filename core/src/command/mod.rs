@@ -156,8 +156,8 @@ pub(crate) use scripts::{
 pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, via_node};
 pub(crate) use search::{
     FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext, Question,
-    REPLACED as SEARCH_REPLACED, SEARCH_STEPS_AN_ITEM, StepLimit, is_slow_step,
-    refusal_of_definition,
+    REPLACED as SEARCH_REPLACED, Reach, SEARCH_STEPS_AN_ITEM, StepLimit, is_slow_step,
+    level_of_definition, refusal_of_definition,
 };
 pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};

@@ -301,7 +301,7 @@ pub(crate) fn writes_users(op: &[u8]) -> bool {
     is_import(op) || command_of(op).is_some_and(|command| command.keyspace == Keyspace::USERS)
 }
 
-/// Whether an operation has FT.CREATE or FT.DROPINDEX.
+/// Whether an operation has a command that changes an index or an alias.
 pub(crate) fn changes_indexes(op: &[u8]) -> bool {
     let mut changes = command_of(op).is_some_and(|command| command.spec.changes_indexes());
     if let Ok(Step::Finish(_, piece)) = Step::take(op) {

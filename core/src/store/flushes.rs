@@ -35,12 +35,11 @@ impl Store {
 
     /// As in Redis, the indexes go with the keys.
     fn drop_indexes(&mut self, version: Version) {
-        let mut flushed = Catalog::of(self).0;
+        let flushed = Catalog::of(self);
         if let Some(rescued) = &mut self.flushes.rescued {
-            // Of an index that is flushed twice, the first definition counts, as for a key.
+            // Of an index or an alias that is flushed twice, the first counts, as for a key.
             let mut catalog = Catalog::of(rescued);
-            flushed.retain(|stored| catalog.position(stored.name()).is_none());
-            catalog.0.append(&mut flushed);
+            catalog.complete(flushed);
             catalog.save(rescued, version);
         }
         self.remove(INDEXES, version);

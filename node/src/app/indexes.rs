@@ -1,10 +1,10 @@
-//! Reads, creates and drops the search indexes of a server. Each function leaves keyspace 0
-//! selected, and can be repeated.
+//! Reads, creates and drops the search indexes and aliases of a server. Each function leaves
+//! keyspace 0 selected, and can be repeated.
 
 use std::io;
 
 use driftless::answer::is_for_now;
-use driftless::indexes::{ELSEWHERE, HAS_ALIAS, HAS_SYNONYMS, IS_PHONETIC, Index, UNNAMED, shown};
+use driftless::indexes::{ELSEWHERE, HAS_SYNONYMS, IS_PHONETIC, Index, UNNAMED, shown};
 use driftless_core::ids::KEYSPACES;
 
 use super::resp::{Answer, Connection, unexpected};
@@ -137,11 +137,8 @@ pub(super) fn describe(connection: &mut Connection, name: &[u8]) -> io::Result<O
         return Ok(Some(own));
     }
     // FT.INFO shows none of these. A server that lacks one of the commands replies with an error.
-    let questions: [(&[&[u8]], &str); 3] = [
-        (&[b"FT.SYNDUMP", name], HAS_SYNONYMS),
-        (&[b"FT.ALIASLIST", name], HAS_ALIAS),
-        (&[b"FT.EXPLAIN", name, b"john"], IS_PHONETIC),
-    ];
+    let questions: [(&[&[u8]], &str); 2] =
+        [(&[b"FT.SYNDUMP", name], HAS_SYNONYMS), (&[b"FT.EXPLAIN", name, b"john"], IS_PHONETIC)];
     for (command, why) in questions {
         let why = match call(connection, command)? {
             // The plan of a query marks the sound of a word with this sign.
@@ -153,7 +150,12 @@ pub(super) fn describe(connection: &mut Connection, name: &[u8]) -> io::Result<O
         };
         return Ok(Some(Index::left_out(name, &why)));
     }
-    Ok(Some(Index::of_info(name, &info)))
+    let index = Index::of_info(name, &info);
+    Ok(Some(match call(connection, &[b"FT.ALIASLIST", name])? {
+        Answer::Error(text) if text.starts_with("NOPERM") => Index::left_out(name, &text),
+        answer if let Some(aliases) = names_in(answer.clone()) => index.with_aliases(&aliases),
+        _ => index,
+    }))
 }
 
 /// The number of keys that an index has refused.
@@ -161,38 +163,110 @@ pub(super) fn failures(connection: &mut Connection, name: &[u8]) -> io::Result<u
     Ok(Index::failures_in(&call(connection, &[b"FT.INFO", name])?).unwrap_or(0))
 }
 
-/// Succeeds also if the server has the same index. An index that is left out needs nothing.
+/// Succeeds also if the server has the same index. An index that is left out needs nothing. An
+/// alias that the server has for another index stays there.
 pub(super) fn create(connection: &mut Connection, index: &Index) -> io::Result<()> {
-    offer(connection, index)?.map_or(Ok(()), |_| Err(io::Error::other(DIFFERS)))
+    if offer(connection, index)?.is_some() {
+        return Err(io::Error::other(DIFFERS));
+    }
+    for alias in index.known_aliases().filter(|_| index.definition.is_ok()) {
+        if let Some(other) = offer_alias(connection, alias, &index.name)? {
+            let [alias, other] = [alias, &other].map(shown);
+            eprintln!("Warning: the alias \"{alias}\" stays with the index \"{other}\"");
+        }
+    }
+    Ok(())
 }
 
-/// Like [`create`], but another index of that name gives way.
-///
-/// A full server drops an index, but creates none. So the former index is dropped only after
-/// FT.CREATE has failed for no other reason than its name.
+/// Like [`create`], but another index of that name gives way, and so do the owners of its aliases.
 pub(super) fn replace(connection: &mut Connection, index: &Index) -> io::Result<()> {
-    let Some(former) = offer(connection, index)? else { return Ok(()) };
-    // This comes first, because the command may be interrupted between the next two steps.
-    let line = former.command_line().unwrap_or_default();
-    say!("Note: replaces {}, whose definition is: {line}", former.title());
-    remove(connection, &index.name, false)?;
-    create(connection, index).map_err(|error| {
-        io::Error::new(error.kind(), format!("{error}; the former index is dropped"))
-    })
+    if let Some(former) = offer(connection, index)? {
+        redefine(connection, &former, index)?;
+    }
+    let mut aliases = index.known_aliases().filter(|_| index.definition.is_ok());
+    aliases.try_for_each(|alias| move_alias(connection, alias, &index.name))
 }
 
-/// Returns whether the index was there.
+/// Gives an alias to the index with a name.
+pub(super) fn move_alias(connection: &mut Connection, alias: &[u8], name: &[u8]) -> io::Result<()> {
+    // FT.ALIASUPDATE alone would refuse a new alias with the name of an index.
+    if offer_alias(connection, alias, name)?.is_none() {
+        return Ok(());
+    }
+    match call(connection, &[b"FT.ALIASUPDATE", alias, name])? {
+        Answer::Error(text) => Err(alias_error(alias, &text)),
+        _ => Ok(()),
+    }
+}
+
+/// Succeeds also if the server lacks it.
+pub(super) fn remove_alias(connection: &mut Connection, alias: &[u8]) -> io::Result<()> {
+    match call(connection, &[b"FT.ALIASDEL", alias])? {
+        Answer::Error(text) if !text.contains("does not exist") => Err(alias_error(alias, &text)),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether the index was there. It never reaches an index through an alias.
 pub(super) fn remove(
     connection: &mut Connection,
     name: &[u8],
     deletes_keys: bool,
 ) -> io::Result<bool> {
+    let names = names_in(call(connection, &[b"FT._LIST"])?);
+    if names.is_some_and(|names| !names.iter().any(|other| other == name)) {
+        return Ok(false);
+    }
     let command = [b"FT.DROPINDEX", name, b"DD"];
     match call(connection, &command[..2 + usize::from(deletes_keys)])? {
         Answer::Error(text) if is_unknown(&text) => Ok(false),
         Answer::Error(text) => Err(io::Error::other(text)),
         _ => Ok(true),
     }
+}
+
+/// Gives an index another definition. It keeps its aliases.
+///
+/// A full server drops an index, but creates none. So the former index is dropped only after
+/// FT.CREATE has failed for no other reason than its name.
+fn redefine(connection: &mut Connection, former: &Index, index: &Index) -> io::Result<()> {
+    if let Some(alter) = index.alteration_of(former)
+        && !matches!(call(connection, &alter)?, Answer::Error(_))
+    {
+        return Ok(());
+    }
+    // This comes first, because the command may be interrupted between the next two steps.
+    let line = former.command_line().unwrap_or_default();
+    say!("Note: replaces {}, whose definition is: {line}", former.title());
+    remove(connection, &index.name, false)?;
+    let renewed = Index { aliases: former.aliases.clone(), ..index.clone() };
+    create(connection, &renewed).map_err(|error| {
+        io::Error::new(error.kind(), format!("{error}; the former index is dropped"))
+    })
+}
+
+/// Sends FT.ALIASADD. Returns the name of another index that has the alias already.
+fn offer_alias(
+    connection: &mut Connection,
+    alias: &[u8],
+    name: &[u8],
+) -> io::Result<Option<Vec<u8>>> {
+    let Answer::Error(text) = call(connection, &[b"FT.ALIASADD", alias, name])? else {
+        return Ok(None);
+    };
+    if !text.contains("already exists") {
+        return Err(alias_error(alias, &text));
+    }
+    // An index with the name of the alias would hide it from the second question.
+    if describe(connection, name)?.is_some_and(|index| index.has_alias(alias)) {
+        return Ok(None);
+    }
+    let owner = Index::name_in(&call(connection, &[b"FT.INFO", alias])?);
+    Ok(Some(owner.ok_or_else(|| alias_error(alias, &text))?).filter(|owner| owner != name))
+}
+
+fn alias_error(alias: &[u8], text: &str) -> io::Error {
+    io::Error::other(format!("the alias \"{}\": {text}", shown(alias)))
 }
 
 /// Sends FT.CREATE. Returns the index that has the name already, if its definition differs.

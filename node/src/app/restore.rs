@@ -22,7 +22,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use driftless::backup::{Format, Writer};
-use driftless::indexes::Index;
 use driftless::offline::Sources;
 use driftless::{calendar, clock};
 use driftless_core::command::contents::{Dumped, each_key};
@@ -174,8 +173,7 @@ impl Restore {
             self.each_old_key(sources, &mut indexes, |Dumped { key, payload, expires_at }| {
                 writer.key(key.keyspace.0, key.name, payload, expires_at).map_err(failed)
             })?;
-        let mut commands = indexes.all().iter().filter_map(Index::command);
-        commands.try_for_each(|command| writer.index(&command[1..])).map_err(failed)?;
+        indexes.all().iter().try_for_each(|index| writer.index(index)).map_err(failed)?;
         gaps.notes.iter().try_for_each(|text| writer.remark(text)).map_err(failed)?;
         let keys = writer.finish().map_err(failed)?;
         eprintln!("{keys} keys are written to {name}, as of {}", calendar::show(time));

@@ -31,6 +31,10 @@ pub(super) const DOCUMENTS: Note<'static> =
 pub(super) const INDEXES: Note<'static> =
     Note::Remark(b"the search indexes of this backup need Driftless 0.7.0 or later");
 
+/// The same for the first alias of an index.
+pub(super) const ALIASES: Note<'static> =
+    Note::Remark(b"the aliases of indexes in this backup need Driftless 0.8.0 or later");
+
 /// The bytes that begin the records of an RDB file, other than keys.
 pub(super) mod opcode {
     /// Redis: names of fields that hashes share.
@@ -67,6 +71,8 @@ pub(super) enum Note<'a> {
     Remark(&'a [u8]),
     /// The arguments of FT.CREATE, as a RESP array.
     Index(&'a [u8]),
+    /// Those of FT.ALIASADD.
+    Alias(&'a [u8]),
 }
 
 impl<'a> Note<'a> {
@@ -80,6 +86,7 @@ impl<'a> Note<'a> {
             Self::Ring(name, value) => [b"ring", name, value].join(&b' '),
             Self::Remark(text) => [b"remark", text].join(&b' '),
             Self::Index(arguments) => [b"index", arguments].join(&b' '),
+            Self::Alias(arguments) => [b"alias", arguments].join(&b' '),
         }
     }
 
@@ -95,8 +102,9 @@ impl<'a> Note<'a> {
                 .filter(|user| *user != DOCUMENTS),
             b"setting" => first_word(text).map(|(name, value)| Self::Setting(name, value)),
             b"ring" => first_word(text).map(|(name, value)| Self::Ring(name, value)),
-            b"remark" => Some(Self::Remark(text)).filter(|remark| *remark != INDEXES),
+            b"remark" => Some(Self::Remark(text)).filter(|it| ![INDEXES, ALIASES].contains(it)),
             b"index" => Some(Self::Index(text)),
+            b"alias" => Some(Self::Alias(text)),
             _ => None,
         }
     }

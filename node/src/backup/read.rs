@@ -279,11 +279,17 @@ impl<'t> Reading<'t> {
                 contents.warnings.push(String::from_utf8_lossy(text).into_owned());
             }
             Note::Index(array) => {
-                let array = Answer::parse(array).ok().flatten();
-                let arguments = array.and_then(|(array, _)| value::elements(array));
-                let index = arguments.and_then(|arguments| Index::of_arguments(&arguments));
+                let index = words_in(array).and_then(|words| Index::of_arguments(&words));
                 let damaged = || invalid(format!("{place}: the note of an index is damaged"));
                 self.indexes.add(place, index.ok_or_else(damaged)?)?;
+            }
+            Note::Alias(array) => {
+                let Some([alias, index]) =
+                    &words_in(array).and_then(|it| <[_; 2]>::try_from(it).ok())
+                else {
+                    return Err(invalid(format!("{place}: the note of an alias is damaged")));
+                };
+                self.indexes.alias(place, alias, Some(index))?;
             }
         }
         self.bound(place)
@@ -338,4 +344,9 @@ fn peek<R: Read>(mut file: R) -> io::Result<(Vec<u8>, impl Read)> {
         }
     }
     Ok((head.clone(), io::Cursor::new(head).chain(file)))
+}
+
+/// The words of a RESP array in a note.
+fn words_in(array: &[u8]) -> Option<Vec<Vec<u8>>> {
+    value::elements(Answer::parse(array).ok()??.0)
 }

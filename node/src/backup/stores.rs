@@ -3,10 +3,11 @@
 use std::io;
 
 use driftless_core::WallTime;
-use driftless_core::command::contents::{Shared, each_index, each_part, each_shared};
+use driftless_core::command::contents::{Shared, each_part, each_shared};
 use driftless_core::store::Store;
 
 use crate::backup::Writer;
+use crate::indexes::Index;
 
 impl Writer {
     /// Adds the keys that have not ended at `now`, the time of their log. That time is `skew`
@@ -40,6 +41,6 @@ impl Writer {
             Shared::Script(text) => self.script(text),
             Shared::Setting(name, value) => self.setting(name, value),
         })?;
-        each_index(store, |arguments| self.index(arguments))
+        Index::all_in(store).iter().try_for_each(|index| self.index(index))
     }
 }

@@ -11,10 +11,13 @@ use tokio::sync::mpsc;
 
 use crate::answer::put_command;
 use crate::backup::gzip::Compressor;
-use crate::backup::marks::{DOCUMENTS, HEADER, INDEXES, Note, OWNER, end_text, opcode, put_mark};
+use crate::backup::marks::{
+    ALIASES, DOCUMENTS, HEADER, INDEXES, Note, OWNER, end_text, opcode, put_mark,
+};
 use crate::backup::script::{Body, Script};
 use crate::backup::sink::Sink;
 use crate::backup::{invalid, older, version};
+use crate::indexes::Index;
 
 /// Bytes that are collected for one write.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -60,6 +63,7 @@ pub struct Writer {
     keeps_active_times: bool,
     has_documents: bool,
     has_indexes: bool,
+    has_aliases: bool,
     keyspace: Option<u8>,
     keys: u64,
     /// The large key whose parts are coming.
@@ -117,6 +121,7 @@ impl Writer {
             keeps_active_times: true,
             has_documents: false,
             has_indexes: false,
+            has_aliases: false,
             keyspace: None,
             keys: 0,
             open: None,
@@ -205,19 +210,32 @@ impl Writer {
         self.out.spill()
     }
 
-    /// Adds a search index, by the arguments of its FT.CREATE from the name on.
-    pub fn index(&mut self, arguments: &[&[u8]]) -> io::Result<()> {
-        if self.form == Form::Commands {
-            self.select(0);
-            put_command(&mut self.out.buffer, &[&[b"FT.CREATE".as_slice()], arguments].concat());
-            return self.out.spill();
-        }
-        if !std::mem::replace(&mut self.has_indexes, true) {
+    /// Adds a search index with its aliases, unless it is left out.
+    pub fn index(&mut self, index: &Index) -> io::Result<()> {
+        let Some(create) = index.command() else { return Ok(()) };
+        if self.form == Form::Rdb && !std::mem::replace(&mut self.has_indexes, true) {
             self.note(INDEXES)?;
         }
+        self.define(&create, |array| Note::Index(array))?;
+        for alias in index.known_aliases() {
+            if self.form == Form::Rdb && !std::mem::replace(&mut self.has_aliases, true) {
+                self.note(ALIASES)?;
+            }
+            self.define(&[b"FT.ALIASADD", alias, &index.name], |array| Note::Alias(array))?;
+        }
+        Ok(())
+    }
+
+    /// Adds a command on an index. An RDB file gets a note with its arguments instead.
+    fn define(&mut self, command: &[&[u8]], note: fn(&[u8]) -> Note<'_>) -> io::Result<()> {
+        if self.form == Form::Commands {
+            self.select(0);
+            put_command(&mut self.out.buffer, command);
+            return self.out.spill();
+        }
         let mut array = Vec::new();
-        put_command(&mut array, arguments);
-        self.note(Note::Index(&array))
+        put_command(&mut array, &command[1..]);
+        self.note(note(&array))
     }
 
     /// Adds a setting of the ring, as RING SET takes it. The kind of a keyspace must come before

@@ -3,7 +3,7 @@
 //! Besides the commands of clients, there are internal forms that can be repeated, such as
 //! `FT._CREATEIFNX`. In a cluster, each name may begin with an underscore.
 
-use super::{HAS_ALIAS, HAS_SYNONYMS, Index, Words, owned, shown};
+use super::{HAS_SYNONYMS, Index, Words, owned, shown};
 
 /// What such a command does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,17 +12,24 @@ pub enum Change {
     Create(Index),
     /// It adds fields to an index.
     Extend {
-        /// The name of the index.
+        /// The name of the index, or an alias.
         name: Vec<u8>,
         /// As they stand behind SCHEMA.
         fields: Words,
     },
     /// It removes an index.
     Drop {
-        /// The name of the index.
+        /// The name of the index, or an alias.
         name: Vec<u8>,
         /// Whether the keys of the index go too.
         deletes_keys: bool,
+    },
+    /// It adds, moves or removes an alias.
+    Alias {
+        /// The alias.
+        alias: Vec<u8>,
+        /// The name of the index that has it from now on.
+        index: Option<Vec<u8>>,
     },
     /// It gives an index something that Driftless lacks, so that this one takes its place.
     Spoil(Index),
@@ -44,6 +51,7 @@ impl Change {
         let has = |option| rest.iter().any(|word| is(word, option));
         let keeps_keys = has("KEEPDOCS") || has("_FORCEKEEPDOCS");
         let removal = |deletes_keys| Self::Drop { name: name.to_vec(), deletes_keys };
+        let alias = |index| Self::Alias { alias: name.to_vec(), index };
         let left_out = |feature: &str| {
             let name = shown(name);
             let verb = verb.escape_ascii();
@@ -57,9 +65,9 @@ impl Change {
             }
             b"DROPINDEX" => removal(has("DD") && !keeps_keys),
             b"DROP" => removal(!keeps_keys),
-            b"ALIASADD" | b"ALIASUPDATE" => Self::Spoil(Index::left_out(rest.first()?, HAS_ALIAS)),
+            b"ALIASADD" | b"ALIASUPDATE" => alias(Some(rest.first()?.to_vec())),
+            b"ALIASDEL" => alias(None),
             b"SYNUPDATE" => Self::Spoil(Index::left_out(name, HAS_SYNONYMS)),
-            b"ALIASDEL" => left_out("aliases"),
             b"DICTADD" | b"DICTDEL" => left_out("dictionaries"),
             b"INTERNAL_UPDATE" => Self::Create(Index::unnamed("a Valkey cluster has changed one")),
             _ => return None,
@@ -77,6 +85,9 @@ mod tests {
         let create = Some(Change::Create(index("SCHEMA t TAG")));
         let removal = |deletes_keys| Some(Change::Drop { name: b"i".to_vec(), deletes_keys });
         let extend = Change::Extend { name: b"i".to_vec(), fields: owned(&["n", "NUMERIC"]) };
+        let alias = |index: Option<&str>| {
+            Some(Change::Alias { alias: b"a".to_vec(), index: index.map(Vec::from) })
+        };
         let spoiled = |why| Some(Change::Spoil(Index::left_out(b"i", why)));
         for (line, expected) in [
             ("ft.create i SCHEMA t TAG", create.clone()),
@@ -88,7 +99,9 @@ mod tests {
             ("FT.DROPINDEX i", removal(false)),
             ("FT.DROPINDEX i dd", removal(true)),
             ("FT.DROP i", removal(true)),
-            ("FT._ALIASADDIFNX a i", spoiled(HAS_ALIAS)),
+            ("FT._ALIASADDIFNX a i", alias(Some("i"))),
+            ("FT.ALIASUPDATE a i", alias(Some("i"))),
+            ("FT._ALIASDELIFX a", alias(None)),
             ("FT.SYNUPDATE i g1 horse pony", spoiled(HAS_SYNONYMS)),
             ("FT.SUGADD key word 1", None),
             ("FT.CREATE", None),

@@ -22,7 +22,15 @@ const UNKNOWN_FORM: &str = "its FT.INFO has an unknown form";
 impl Index {
     /// The index that a reply to FT.INFO describes, if Driftless has sent that.
     pub fn of_own_info(info: &Answer) -> Option<Self> {
-        Self::of_arguments(&texts(member(info, "create_arguments")?).ok()?)
+        let index = Self::of_arguments(&texts(member(info, "create_arguments")?).ok()?)?;
+        // Release 0.7 has no aliases, and so no such member.
+        let aliases = member(info, "aliases").map_or(Ok(Words::new()), texts).ok()?;
+        Some(index.with_aliases(&aliases))
+    }
+
+    /// The index's own name, by a reply to FT.INFO.
+    pub fn name_in(info: &Answer) -> Option<Vec<u8>> {
+        text(member(info, "index_name")?).ok()
     }
 
     /// The keys that an index has refused, by a reply to FT.INFO.
@@ -235,7 +243,8 @@ mod tests {
             (hash, "TEXT WITH_SUFFIX_TRIE 0 NO_STEM 1 WEIGHT 1", Ok("TEXT NOSTEM")),
             (hash, of_valkey, Ok("VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC IP")),
             (hash, "VECTOR", Err("its FT.INFO does not describe its vectors")),
-            (hash, "GEO", Err("The field type GEO is not supported")),
+            (hash, "GEO SORTABLE", Ok("GEO SORTABLE")),
+            (hash, "GEOSHAPE", Err("The field type GEOSHAPE is not supported")),
             (hash, "TEXT NEW", Err("the option NEW is not supported")),
             (hash, "TEXT WEIGHT", Err(UNKNOWN_FORM)),
             ("key_type HASH filter @n>1", "TAG", Err("FILTER is not supported")),

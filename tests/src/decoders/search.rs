@@ -15,11 +15,18 @@ const STEPS: u64 = 1 << 21;
 type Index<'a> = driftless_search::Index<Set, Value<'a>>;
 
 /// Four lines: a definition, a query, its options, and a document. One index must answer as two do
-/// that share its documents, and removals must leave nothing behind.
+/// that share its documents, and removals must leave nothing behind. The options may also
+/// be the arguments of FT.ALTER.
 pub fn search(bytes: &[u8]) {
     let mut lines = bytes.splitn(4, |byte| *byte == b'\n');
     let [definition, query, options, document] = [(); 4].map(|()| lines.next().unwrap_or_default());
-    let Ok(definition) = Definition::parse(&words(definition)) else { return };
+    let arguments = words(definition);
+    let Ok(definition) = Definition::parse(&arguments) else { return };
+    if let Ok(added) = Definition::added_fields(&words(options), definition.is_on_json)
+        && let Ok(altered) = Definition::extended(&arguments, added)
+    {
+        assert!(altered.fields.len() > definition.fields.len(), "FT.ALTER adds a field");
+    }
     let usual = if definition.is_on_json { JSON_DOCUMENT } else { HASH };
     let mut whole = Index::new(Arc::new(definition), Set::default());
     let nothing = whole.describe();
@@ -168,6 +175,7 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
         "@g:[1 2.5 $p km] | -@g:[-180,90,inf,ft]\nSORTBY g PARAMS 2 p 60 DIALECT 2",
         "%dig% | @f:%%$p%% %%%-1.5e+3%%%\nWITHSCORES PARAMS 2 p è DIALECT 2",
         "*=>[KNN 1 @v $p AS d]\nPARAMS 2 p dcba DIALECT 2",
+        "*\nSCHEMA ADD g AS sortable GEO SORTABLE",
     ];
     let both = |query| {
         [format!("{on_hashes}\n{query}\n{HASH}"), format!("{on_json}\n{query}\n{JSON_DOCUMENT}")]

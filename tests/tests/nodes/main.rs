@@ -10,6 +10,7 @@ mod as_written;
 #[cfg(target_os = "linux")]
 mod bounds;
 mod by_hand;
+mod catalog;
 mod catch_up;
 mod channels;
 mod cli;

@@ -6,6 +6,7 @@
 //! * `record`: the layout of the sorted records. `paged` and `vectors`: the other storage.
 //! * `update`: the change of one document. `gathering`: the records of its values.
 //! * `reader`: one query at one moment. `matching`, `best` and `contents`: its three parts.
+//! * `size`: the statistics of FT.INFO.
 
 mod best;
 mod contents;
@@ -16,6 +17,7 @@ mod paged;
 mod reader;
 mod record;
 mod sets;
+mod size;
 mod update;
 mod vectors;
 
@@ -28,6 +30,7 @@ use core::ops::Range;
 pub use contents::Content;
 pub use reader::{Counts, Failure, Moment, Reader};
 pub(crate) use record::ordered;
+pub use size::{FieldFailures, Size};
 
 use crate::definition::Definition;
 use crate::field::FieldId;

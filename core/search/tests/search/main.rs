@@ -1,9 +1,11 @@
 //! Tables of definitions and queries, and comparisons with simpler implementations.
 
+mod alterations;
 mod damage;
 mod distances;
 mod limits;
 mod model;
+mod statistics;
 mod stems;
 mod store;
 mod tables;

@@ -9,7 +9,6 @@ use crate::command::access::absent::{is_of_json_or_search, is_of_redis};
 use crate::command::key_range::KEYRANGE;
 use crate::command::spec::{Spec, category};
 use crate::command::table::{self, CommandId};
-use crate::resp::Args;
 
 const UNKNOWN: &str = "Unknown command or category name in ACL";
 const SCAN: CommandId = CommandId::named("scan");
@@ -60,13 +59,13 @@ impl Commands {
     }
 
     /// Whether a rule such as `+select|1` allows a command.
-    pub(super) fn has_first_argument(&self, spec: &Spec, args: &Args<'_>) -> bool {
-        is_listed(&self.first_arguments, spec, args)
+    pub(super) fn has_first_argument(&self, spec: &Spec, given: Option<&[u8]>) -> bool {
+        is_listed(&self.first_arguments, spec, given)
     }
 
     /// Whether a rule such as `-ft.search|books` denies a command.
-    pub(super) fn denies_first_argument(&self, spec: &Spec, args: &Args<'_>) -> bool {
-        is_listed(&self.denied_arguments, spec, args)
+    pub(super) fn denies_first_argument(&self, spec: &Spec, given: Option<&[u8]>) -> bool {
+        is_listed(&self.denied_arguments, spec, given)
     }
 
     /// The rules, in order.
@@ -147,8 +146,9 @@ impl Commands {
     }
 }
 
-fn is_listed(listed: &BTreeSet<(CommandId, Vec<u8>)>, spec: &Spec, args: &Args<'_>) -> bool {
-    let is_given = |first: &[u8]| args.get(1).is_some_and(|it| it.eq_ignore_ascii_case(first));
+/// `None` stands for any argument.
+fn is_listed(listed: &BTreeSet<(CommandId, Vec<u8>)>, spec: &Spec, given: Option<&[u8]>) -> bool {
+    let is_given = |first: &[u8]| given.is_none_or(|it| it.eq_ignore_ascii_case(first));
     listed.iter().any(|(id, first)| *id == spec.id && is_given(first))
 }
 

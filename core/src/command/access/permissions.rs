@@ -155,10 +155,15 @@ impl Permissions {
 
     /// Whether its rules allow a command with this first argument.
     pub(super) fn may_run(&self, spec: &Spec, args: &Args<'_>) -> bool {
+        self.may_run_on(spec, Some(args.get(1).unwrap_or_default()))
+    }
+
+    /// The same for another first argument. `None` asks for all of them.
+    pub(super) fn may_run_on(&self, spec: &Spec, first: Option<&[u8]>) -> bool {
         if self.has_command(spec) {
-            !self.commands.denies_first_argument(spec, args)
+            !self.commands.denies_first_argument(spec, first)
         } else {
-            self.commands.has_first_argument(spec, args)
+            first.is_some() && self.commands.has_first_argument(spec, first)
         }
     }
 

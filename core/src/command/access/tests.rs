@@ -160,16 +160,9 @@ fn an_index_needs_the_rights_on_all_keys_of_its_prefixes() {
         let user = user(&alloc::format!("+@search {rules}"));
         let args = &buffer.compose(&mut bytes, &[b"FT.SEARCH", b"books", b"*"]);
         let listed: Vec<&[u8]> = prefixes.split(' ').map(str::as_bytes).collect();
-        assert_eq!(
-            user.may_use_prefixes(search, args, &listed, false),
-            reads,
-            "{rules} {prefixes}"
-        );
-        assert_eq!(
-            user.may_use_prefixes(search, args, &listed, true),
-            writes,
-            "{rules} {prefixes}"
-        );
+        let reach = crate::command::Reach { name: Some(b"books"), prefixes: &listed };
+        assert_eq!(user.may_use_index(search, args, reach, false), reads, "{rules} {prefixes}");
+        assert_eq!(user.may_use_index(search, args, reach, true), writes, "{rules} {prefixes}");
         let create = alloc::format!("FT.CREATE i PREFIX {} {prefixes} SCHEMA t TAG", listed.len());
         assert_eq!(may(&user, &create).is_ok(), reads, "{rules} {prefixes}");
     }

@@ -7,6 +7,7 @@ use crate::command::access::internal::served_by;
 use crate::command::access::permissions::put_words;
 use crate::command::access::{Denied, PIN, Permissions};
 use crate::command::channels::{ByChannel, ChannelKind};
+use crate::command::search::Reach;
 use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::ring::Level;
@@ -188,18 +189,19 @@ impl User {
         core::iter::once(&self.root).chain(&self.selectors).any(|it| it.may(name, true, false))
     }
 
-    /// Whether it may run a command on an index with these prefixes. That reads all their keys, and
-    /// may `write` them.
-    pub(crate) fn may_use_prefixes(
+    /// Whether it may run a command on an index. That reads all keys with its prefixes, and may
+    /// `write` them.
+    pub(crate) fn may_use_index(
         &self,
         spec: &Spec,
         args: &Args<'_>,
-        prefixes: &[&[u8]],
+        Reach { name, prefixes }: Reach<'_>,
         write: bool,
     ) -> bool {
         let mut all = core::iter::once(&self.root).chain(&self.selectors);
         all.any(|permissions| {
             permissions.may_run(spec, args)
+                && permissions.may_run_on(spec, name)
                 && prefixes.iter().all(|prefix| permissions.may_all(prefix, write))
         })
     }

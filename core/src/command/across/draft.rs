@@ -411,7 +411,7 @@ impl Draft {
                 let name =
                     args.get(3).filter(|_| SEARCH_STEP.accepts(args.len())).ok_or(Malformed)?;
                 self.has_current_indexes = store.are_indexes_current();
-                if self.has_current_indexes && self.keys.index(name).is_none() {
+                if self.has_current_indexes {
                     store.share_index(name, &mut self.keys);
                 }
                 Ok(())

@@ -10,7 +10,7 @@ use crate::command::across::rounds::Rounds;
 use crate::command::across::spread::Probe;
 use crate::command::connection::put_denied;
 use crate::command::scripts::Envelope;
-use crate::command::search::{Inquiry, Next, REPLACED, StepLimit};
+use crate::command::search::{Inquiry, Next, REPLACED, Reach, StepLimit};
 use crate::command::transaction::MALFORMED;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::store::INDEXED_KEYSPACE;
@@ -61,8 +61,8 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
             return None;
         };
         let results: Vec<&[u8]> = results.iter().map(AsRef::as_ref).collect();
-        let may_use = |prefixes: &[&[u8]]| {
-            user.as_ref().is_none_or(|user| user.may_use_prefixes(spec, &args, prefixes, false))
+        let may_use = |reach: Reach<'_>| {
+            user.as_ref().is_none_or(|user| user.may_use_index(spec, &args, reach, false))
         };
         return match inquiry.take(&results, &args, may_use) {
             Ok(Next::Round | Next::Slow | Next::Busy) => continue,

@@ -1,8 +1,10 @@
 //! What this server is made of: LOLWUT and MODULE. Tools ask for these when they connect.
 
 use alloc::format;
+use alloc::string::String;
+use core::fmt::{self, Write as _};
 
-use crate::command::connection::{Caller, VERSION, container, help};
+use crate::command::connection::{Caller, Facts, VERSION, container, help};
 use crate::command::numbers::integer;
 use crate::command::run::Run;
 use crate::command::spec::flag::{ADMIN, FAST, NOSCRIPT, READONLY};
@@ -57,4 +59,13 @@ fn module_list(_: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         reply.bulk(b"args");
         reply.array(0);
     }
+}
+
+/// The same modules as a section of INFO.
+pub(super) fn modules(_: &Facts<'_>, text: &mut String) -> fmt::Result {
+    const REST: &str = "api=1,filters=0,usedby=[],using=[],options=[]";
+    for (name, version) in MODULES {
+        write!(text, "module:name={name},ver={version},{REST}\r\n")?;
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use core::fmt::{self, Write as _};
 
 use crate::budget::{Holder, Report};
 use crate::command::connection::facts::ReplicaFacts;
-use crate::command::connection::{Caller, Facts, Saves, VERSION, absent, eventual, role};
+use crate::command::connection::{Caller, Facts, Saves, VERSION, about, absent, eventual, role};
 use crate::command::run::Run;
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{LOADING, STALE};
@@ -19,23 +19,22 @@ use crate::room::Resource;
 /// Writes the fields of one section.
 type Write = fn(&Facts<'_>, &mut String) -> fmt::Result;
 
-/// The sections in order: name, title, whether INFO shows it by default, and its fields. Some
-/// sections are always empty.
-const SECTIONS: &[(&str, &str, bool, Option<Write>)] = &[
-    ("server", "Server", true, Some(server)),
-    ("clients", "Clients", true, Some(clients)),
-    ("memory", "Memory", true, Some(memory)),
-    ("persistence", "Persistence", true, Some(persistence)),
-    ("stats", "Stats", true, Some(stats)),
-    ("replication", "Replication", true, Some(replication)),
-    ("cpu", "CPU", true, Some(cpu)),
-    ("modules", "Modules", true, None),
-    ("commandstats", "Commandstats", false, Some(commands)),
-    ("errorstats", "Errorstats", true, Some(errors)),
-    ("latencystats", "Latencystats", false, Some(latencies)),
-    ("cluster", "Cluster", true, Some(cluster)),
-    ("eventual", "Eventual", true, Some(eventual::section)),
-    ("keyspace", "Keyspace", true, Some(keyspace)),
+/// The sections in order: name, title, whether INFO shows it by default, and its fields.
+const SECTIONS: &[(&str, &str, bool, Write)] = &[
+    ("server", "Server", true, server),
+    ("clients", "Clients", true, clients),
+    ("memory", "Memory", true, memory),
+    ("persistence", "Persistence", true, persistence),
+    ("stats", "Stats", true, stats),
+    ("replication", "Replication", true, replication),
+    ("cpu", "CPU", true, cpu),
+    ("modules", "Modules", true, about::modules),
+    ("commandstats", "Commandstats", false, commands),
+    ("errorstats", "Errorstats", true, errors),
+    ("latencystats", "Latencystats", false, latencies),
+    ("cluster", "Cluster", true, cluster),
+    ("eventual", "Eventual", true, eventual::section),
+    ("keyspace", "Keyspace", true, keyspace),
 ];
 
 /// The rows, by name.
@@ -102,9 +101,7 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
             if name == "replication" {
                 written = written.and_then(|()| role::put_fields(caller, &mut text));
             }
-            if let Some(write) = write {
-                written = written.and_then(|()| write(caller.facts, &mut text));
-            }
+            written = written.and_then(|()| write(caller.facts, &mut text));
             written = written.and_then(|()| budget(name, caller.facts.memory_report, &mut text));
             if name == "memory" {
                 let runs = u8::from(caller.facts.is_defragmenting);

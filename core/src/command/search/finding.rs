@@ -11,6 +11,7 @@ use driftless_search::{Hit, Ranking, Statistics};
 use crate::bytes::{Malformed, Reader, put_bytes, put_short, put_u8, put_u64};
 use crate::command::search::info::Description;
 use crate::command::search::plan::{put_statistics, take_statistics};
+use crate::command::search::subject::Outline;
 use crate::resp::{Items, Reply, Value, decode};
 use crate::store::SearchIndex;
 
@@ -26,9 +27,9 @@ const EXISTS: u8 = 8;
 
 #[derive(Debug)]
 pub(super) enum Finding<'a> {
-    /// Nothing but the identity.
-    Exists,
+    Exists(Option<Outline<'a>>),
     Building(Building),
+    /// Its details follow.
     Description(Description),
     /// The reply to the client follows.
     Page,
@@ -118,7 +119,10 @@ impl<'a> Finding<'a> {
                 put_u8(out, DESCRIPTION);
                 description.encode(out);
             }
-            Self::Exists => put_u8(out, EXISTS),
+            Self::Exists(outline) => {
+                put_u8(out, EXISTS);
+                outline.inspect(|outline| outline.encode(out));
+            }
             Self::Page => put_u8(out, PAGE),
             Self::Statistics(statistics) => {
                 put_u8(out, STATISTICS);
@@ -146,7 +150,7 @@ impl<'a> Finding<'a> {
                 Self::Building(Building { percent: reader.u8()?, is_load: reader.u8() == Ok(1) })
             }
             DESCRIPTION => Self::Description(Description::decode(reader)?),
-            EXISTS => Self::Exists,
+            EXISTS => Self::Exists(Outline::decode(reader)),
             PAGE => Self::Page,
             STATISTICS => Self::Statistics(take_statistics(reader)?),
             HITS => Self::Hits(take_ranking(reader)?),

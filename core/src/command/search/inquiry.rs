@@ -26,6 +26,8 @@ use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
 use crate::command::search::slow::{Deferred, LATER, StepLimit};
+use crate::command::search::subject::{Reach, Subject};
+use crate::command::search::{ADD_ALIAS, ALTER, DROP_ALIAS, MOVE_ALIAS};
 use crate::command::search::{DROP, FT_SEARCH, INFO, LIST, SEARCH_STEP, define, put_error};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
@@ -49,6 +51,7 @@ pub(crate) struct Inquiry {
     most: usize,
     partitioning: Partitioning,
     stage: Stage,
+    subject: Subject,
     /// That of the definition in the rounds so far.
     fingerprint: Option<u64>,
     deferred: Deferred,
@@ -58,7 +61,7 @@ pub(crate) struct Inquiry {
 #[derive(Debug)]
 enum Stage {
     List,
-    /// The prefixes, for the check of rights. Without a stage to follow, the index is dropped.
+    /// The prefixes, for the check of rights. Without a stage to follow, the catalog is changed.
     Identify(Option<Box<Self>>),
     Describe,
     Rank {
@@ -107,7 +110,7 @@ pub(crate) enum Next {
     Replaced,
     /// Its user lacks the rights on some keys of the index.
     Denied,
-    /// The partitions remove the definition, and their reply is its own.
+    /// The partitions change their catalogs, and their reply is its own.
     Drop,
     Reply(Vec<u8>),
     /// The same with the error of a partition.
@@ -127,10 +130,11 @@ impl Inquiry {
         let stage = match spec.id {
             LIST => Stage::List,
             DROP if deletes => {
-                Stage::Collect(partitioning.each_partition().map(|id| (id, Vec::new())).collect())
+                let from = partitioning.each_partition().map(|id| (id, Vec::new())).collect();
+                Stage::Identify(Some(Box::new(Stage::Collect(from))))
             }
             DROP if args.len() > 2 => return Err(reply_of(proto, |it| it.error(texts::SYNTAX))),
-            DROP => Stage::Identify(None),
+            _ if spec.changes_indexes() => Stage::Identify(None),
             INFO => Stage::Describe,
             _ if args.len() > Request::WORDS_MAX => {
                 return Err(reply_of(proto, |it| it.error(TOO_MANY_WORDS)));
@@ -146,6 +150,7 @@ impl Inquiry {
             most,
             partitioning,
             stage,
+            subject: Subject::of(spec.id),
             fingerprint: None,
             deferred: Deferred::default(),
         })
@@ -164,9 +169,16 @@ impl Inquiry {
         reply_of(proto, |reply| match id {
             LIST => reply.array(0),
             DROP => reply.error(define::NONE_TO_DROP),
-            INFO => reply.error("Unknown index name"),
+            INFO | ALTER => reply.error(define::NO_INDEX),
+            ADD_ALIAS | MOVE_ALIAS => reply.error(define::NONE_TO_NAME),
+            DROP_ALIAS => reply.error(define::NO_ALIAS),
             _ => reply.error_bytes(&[&args.at(1)[..args.at(1).len().min(128)], b": no such index"]),
         })
+    }
+
+    /// The encoded arguments with which a change goes on, if it has named an alias.
+    pub(crate) fn pinned(&self, args: &Args<'_>) -> Option<Vec<u8>> {
+        self.subject.pinned(args)
     }
 
     /// The partitions that it asks.
@@ -226,7 +238,7 @@ impl Inquiry {
         let limit = limit.encode();
         let step = |partition, plan: &Plan<'_>| {
             let plan = plan.encode();
-            let index = args.get(1).unwrap_or_default();
+            let index = self.subject.asked(args);
             let head = [SEARCH_STEP.name.as_bytes(), &limit, &plan, index];
             let query = args.iter().skip(2).filter(|_| self.id == FT_SEARCH);
             Question::new(partition, &SEARCH_STEP, head.into_iter().chain(query))
@@ -263,12 +275,12 @@ impl Inquiry {
         }
     }
 
-    /// Takes the replies to those. `may_use` tells whether its user has rights on some prefixes.
+    /// Takes the replies to those. `may_use` tells whether its user has rights on an index.
     pub(crate) fn take(
         &mut self,
         replies: &[&[u8]],
         args: &Args<'_>,
-        may_use: impl FnOnce(&[&[u8]]) -> bool,
+        may_use: impl FnOnce(Reach<'_>) -> bool,
     ) -> Result<Next, Malformed> {
         let is_error = |reply: &&[u8]| reply.starts_with(b"-");
         if let Some(error) = replies.iter().copied().find(is_error) {
@@ -297,7 +309,7 @@ impl Inquiry {
         &mut self,
         replies: &[&[u8]],
         args: &Args<'_>,
-        may_use: impl FnOnce(&[&[u8]]) -> bool,
+        may_use: impl FnOnce(Reach<'_>) -> bool,
     ) -> Result<Next, Malformed> {
         match &self.stage {
             Stage::List => return Ok(Next::Reply(replies.concat())),
@@ -319,6 +331,9 @@ impl Inquiry {
         let reports: Vec<Report<'_>> =
             decoded.filter_map(Result::transpose).collect::<Result<_, _>>()?;
         let Some(identity) = reports.first().map(|report| report.identity) else {
+            if self.subject.turn_to_next() {
+                return Ok(Next::Round);
+            }
             return Ok(Next::Reply(Self::without_index(self.id, args, self.proto)));
         };
         let fingerprint = *self.fingerprint.get_or_insert(identity.fingerprint);
@@ -326,7 +341,10 @@ impl Inquiry {
         if reports.len() < replies.len() || !reports.iter().all(is_same) {
             return Ok(Next::Replaced);
         }
-        if !may_use(&identity.prefixes()) {
+        if let Finding::Exists(Some(outline)) = reports[0].finding {
+            self.subject.learn(outline, args);
+        }
+        if !may_use(self.subject.reach(&identity.prefixes(), args)) {
             return Ok(Next::Denied);
         }
         let built = reports.iter().filter_map(|report| match report.finding {
@@ -343,6 +361,14 @@ impl Inquiry {
     fn advance(&mut self, reports: Vec<Report<'_>>, args: &Args<'_>) -> Result<Next, Malformed> {
         let request = || request_in(args).map_err(|_| Malformed);
         match core::mem::replace(&mut self.stage, Stage::List) {
+            Stage::Identify(None) if self.subject.turn_to_next() => {
+                self.stage = Stage::Identify(None);
+                self.fingerprint = None;
+                Ok(Next::Round)
+            }
+            Stage::Identify(None) if let Some(error) = self.subject.refusal(args) => {
+                Ok(Next::Reply(reply_of(self.proto, |reply| put_error(&error, reply))))
+            }
             Stage::Identify(None) => Ok(Next::Drop),
             Stage::Identify(Some(next)) => {
                 self.stage = *next;
@@ -366,11 +392,12 @@ impl Inquiry {
     }
 
     fn describe(&self, reports: Vec<Report<'_>>) -> Result<Next, Malformed> {
-        let descriptions = reports.into_iter().filter_map(|report| match report.finding {
-            Finding::Description(description) => Some(description),
-            _ => None,
+        let descriptions = reports.into_iter().map(|report| match report.finding {
+            Finding::Description(description) => description.with_details(report.parts),
+            _ => Err(Malformed),
         });
-        let all = descriptions.reduce(Description::plus).ok_or(Malformed)?;
+        let descriptions = descriptions.collect::<Result<Vec<_>, _>>()?;
+        let all = descriptions.into_iter().reduce(Description::plus).ok_or(Malformed)?;
         self.reply_with(|reply| all.put(reply))
     }
 

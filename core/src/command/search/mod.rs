@@ -1,7 +1,8 @@
 //! The commands on search indexes. `store/index/README.md` has their design.
 //!
-//! * `define`: FT.CREATE and FT.DROPINDEX, as each partition applies them.
+//! * `define`: the changes of indexes and aliases, as each partition applies them.
 //! * `inquiry`: the rounds in which the engine of a client asks the partitions.
+//! * `subject`: the index that an inquiry is about, behind any alias.
 //! * `step`: what a partition does in a round. `plan` and `finding`: its question and its answer.
 //! * `slow`: the rounds that need more than their limit of steps.
 //! * `page` and `info`: the replies of FT.SEARCH and FT.INFO.
@@ -14,12 +15,14 @@ mod page;
 mod plan;
 mod slow;
 mod step;
+mod subject;
 
 use alloc::vec::Vec;
 
 pub(crate) use inquiry::{Inquiry, Next, Question};
 pub(crate) use slow::{LATER, StepLimit};
 pub(crate) use step::{SEARCH_STEP, index_of_step, is_slow_step};
+pub(crate) use subject::Reach;
 
 use crate::command::eventual::{Merging, Reason};
 use crate::command::run::{Done, Run, View};
@@ -33,6 +36,10 @@ use crate::ring::Level;
 /// The steps of `driftless_search` that take as long as an item of `Limits::steps`.
 pub(crate) const SEARCH_STEPS_AN_ITEM: u64 = 32;
 
+const ADD_ALIAS: CommandId = CommandId::named("ft.aliasadd");
+const DROP_ALIAS: CommandId = CommandId::named("ft.aliasdel");
+const MOVE_ALIAS: CommandId = CommandId::named("ft.aliasupdate");
+const ALTER: CommandId = CommandId::named("ft.alter");
 const CREATE: CommandId = CommandId::named("ft.create");
 const DROP: CommandId = CommandId::named("ft.dropindex");
 const INFO: CommandId = CommandId::named("ft.info");
@@ -44,6 +51,7 @@ pub(crate) const REPLACED: &str =
     "TRYAGAIN Not all partitions have this index. If this lasts, repeat its FT.CREATE";
 
 const INDEX: Argument = Argument::string("index");
+const ALIAS: Argument = Argument::string("alias");
 const ALL_INDEXES: &str = "O(N) where N is the number of indexes.";
 const EVERY_WRITE: Scope = Scope::EveryWrite(Merge::AllOk);
 
@@ -53,6 +61,22 @@ pub(super) const ROWS: &[Spec] = &[
     query("ft._list", 1, "Returns the names of all search indexes.", ALL_INDEXES)
         .level(Level::FIRST)
         .merges(Merging::Nothing),
+    change("ft.aliasadd", 3, Run::Write(define::add_alias), DENYOOM)
+        .docs(GROUP, SINCE, "Gives a search index another name.", ALL_INDEXES)
+        .arguments(&[ALIAS, INDEX]),
+    change("ft.aliasdel", 2, Run::Write(define::drop_alias), 0)
+        .docs(GROUP, SINCE, "Removes an alias of a search index.", ALL_INDEXES)
+        .arguments(&[ALIAS]),
+    change("ft.aliasupdate", 3, Run::Write(define::move_alias), DENYOOM)
+        .docs(GROUP, SINCE, "Moves an alias to a search index, or adds it.", ALL_INDEXES)
+        .arguments(&[ALIAS, INDEX]),
+    change("ft.alter", -5, Run::Write(define::alter), DENYOOM)
+        .docs(GROUP, SINCE, "Adds fields to a search index.", ALL_INDEXES)
+        .arguments(&[
+            INDEX,
+            Argument::word("schema", "SCHEMA"),
+            Argument::string("field").after("ADD").multiple(),
+        ]),
     row("ft.create", -4, Run::Write(define::create), WRITE | DENYOOM | NO_MULTI)
         .scope(EVERY_WRITE)
         .docs(GROUP, SINCE, "Creates a search index on hashes or JSON documents.", ALL_INDEXES)
@@ -114,9 +138,9 @@ const PARAMETER: Argument =
     Argument::block("parameter", &[Argument::string("name"), Argument::string("value")]).multiple();
 
 impl Spec {
-    /// Whether it is FT.CREATE or FT.DROPINDEX.
+    /// Whether it changes the definitions or the aliases of indexes.
     pub(crate) fn changes_indexes(&self) -> bool {
-        matches!(self.id, CREATE | DROP)
+        matches!(self.id, CREATE | ALTER | DROP | ADD_ALIAS | MOVE_ALIAS | DROP_ALIAS)
     }
 
     /// Whether an engine adds an envelope to it in a transaction.
@@ -134,7 +158,7 @@ impl Spec {
         self.is_of_search() && !self.has(WRITE)
     }
 
-    /// Whether it begins as an [`Inquiry`]. FT.DROPINDEX has to learn what the index covers.
+    /// Whether it begins as an [`Inquiry`]. A change has to learn what its index covers.
     pub(crate) fn is_inquiry(&self) -> bool {
         self.is_of_search() && self.id != CREATE
     }
@@ -153,6 +177,13 @@ pub(crate) fn refusal_of_definition(spec: &Spec, args: &Args<'_>, proto: Proto) 
     Some(bytes)
 }
 
+/// The level that an FT.CREATE needs for its fields.
+pub(crate) fn level_of_definition(args: &Args<'_>) -> Level {
+    let fields = define::parse(args).map_or_default(|definition| definition.fields);
+    let is_later = fields.iter().any(|field| field.type_name() == "GEO");
+    if is_later { Level::RELEASE_0_8 } else { CREATE.spec().level }
+}
+
 /// The prefixes of the keys that a command would index, if it is a sound FT.CREATE.
 pub(super) fn prefixes_to_index(spec: &Spec, args: &Args<'_>) -> Vec<Vec<u8>> {
     let definition = (spec.id == CREATE).then(|| define::parse(args).ok()).flatten();
@@ -164,6 +195,10 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
         .level(Level::RELEASE_0_7)
         .merges(Merging::Refused(Reason::Searches))
         .categories(category::SEARCH)
+}
+
+const fn change(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
+    row(name, arity, run, flags | WRITE | NO_MULTI).level(Level::RELEASE_0_8).scope(EVERY_WRITE)
 }
 
 const fn query(name: &'static str, arity: i8, summary: &'static str, cost: &'static str) -> Spec {

@@ -10,9 +10,10 @@ use driftless_search::{Error, Moment, Query, Request, Statistics};
 
 use crate::command::run::{Done, Run, Stop, View};
 use crate::command::search::finding::{Building, Finding};
-use crate::command::search::info::{Description, Failure};
+use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
+use crate::command::search::subject::Outline;
 use crate::command::search::{FT_SEARCH, LATER, SEARCH_STEPS_AN_ITEM, StepLimit, put_error};
 use crate::command::spec::Spec;
 use crate::resp::{Args, Reply};
@@ -60,11 +61,11 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     };
     match index.state() {
         _ if matches!(plan, Plan::Identify) => {
-            Finding::Exists.put(index, 0, reply);
+            Finding::Exists(Some(Outline::of(index))).put(index, 0, reply);
             return Ok(());
         }
         // Programs name their next key by the number of documents.
-        _ if matches!(plan, Plan::Describe) && !index.is_loading() => {}
+        _ if matches!(plan, Plan::Describe) && !index.is_being_rebuilt() => {}
         IndexState::Ready if let Err(error) = index.contents.check_complete() => {
             put_error(&error, reply);
             return Ok(());
@@ -104,11 +105,8 @@ fn carry_out(
     let moment = Moment::new(reading.log.0, reading.clock.0.saturating_sub(reading.log.0));
     if let Plan::Describe | Plan::Keys { .. } = plan {
         let reader = &mut index.contents.reader(moment, steps)?;
-        let finding = match plan {
-            Plan::Keys { from, count } => Finding::Keys(reader.keys_from(from, *count as usize)?),
-            _ => Finding::Description(describe(index, reader)?),
-        };
-        finding.put(index, 0, reply);
+        let Plan::Keys { from, count } = plan else { return describe(index, reader, reply) };
+        Finding::Keys(reader.keys_from(from, *count as usize)?).put(index, 0, reply);
         return Ok(());
     }
 
@@ -126,17 +124,16 @@ fn carry_out(
     }
 }
 
-fn describe(index: &SearchIndex, reader: &mut Reader<'_>) -> Result<Description, Error> {
-    let failure = reader.first_failure()?;
-    Ok(Description {
-        stored: (*index.stored).clone(),
-        state: index.state(),
-        percent: index.percent(),
-        documents: reader.counts().documents,
-        failures: reader.counts().failures,
-        memory: index.contents.memory() as u64,
-        failure: failure.map(|it| Failure { key: it.key.to_vec(), reason: it.reason.into() }),
-    })
+fn describe(
+    index: &SearchIndex,
+    reader: &mut Reader<'_>,
+    reply: &mut Reply<'_>,
+) -> Result<(), Error> {
+    let description = Description::of(index, reader)?;
+    let details = description.encode_details();
+    Finding::Description(description).put(index, 1, reply);
+    reply.bulk(&details);
+    Ok(())
 }
 
 /// One query in one partition.

@@ -21,6 +21,7 @@ mod upkeep;
 mod watch;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -43,8 +44,11 @@ pub(crate) type Contents = driftless_search::Index<Sorted, Document>;
 #[derive(Clone, Debug)]
 pub(crate) struct SearchIndex {
     pub(crate) stored: Arc<StoredDefinition>,
+    pub(crate) aliases: Arc<BTreeSet<Vec<u8>>>,
+    /// Whether it has taken the place of an index with fewer fields.
+    is_altered: bool,
     pub(crate) contents: Contents,
-    /// No later operation has changed a key that it covers.
+    /// No later operation has changed its aliases, or a key that it covers.
     pub(crate) changed: Version,
     progress: Progress,
 }
@@ -91,6 +95,11 @@ impl SearchIndex {
         self.progress.is_loading()
     }
 
+    /// Whether it lacks keys that clients have found in it before: it loads, or was altered.
+    pub(crate) fn is_being_rebuilt(&self) -> bool {
+        self.is_loading() || self.is_altered && self.state() == IndexState::Building
+    }
+
     /// How much of its scan is done.
     pub(crate) fn percent(&self) -> u8 {
         self.progress.percent()
@@ -98,14 +107,19 @@ impl SearchIndex {
 }
 
 impl Store {
-    /// The index of this name. It may lag, unless [`Store::are_indexes_current`].
+    /// The index of this name or alias. It may lag, unless [`Store::are_indexes_current`].
     pub(crate) fn index(&self, name: &[u8]) -> Option<&SearchIndex> {
-        self.indexes.all.iter().find(|index| index.stored.name() == name)
+        let all = &self.indexes.all;
+        let named = all.iter().find(|index| index.stored.name() == name);
+        named.or_else(|| all.iter().find(|index| index.aliases.contains(name)))
     }
 
-    /// Lets a part of this store read an index as it is now.
+    /// Lets a part of this store read an index as it is now, unless it has that already.
     pub(crate) fn share_index(&self, name: &[u8], part: &mut Self) {
-        part.indexes.all.extend(self.index(name).cloned());
+        let is_new =
+            |index: &&SearchIndex| part.indexes.all.iter().all(|it| it.stored != index.stored);
+        let new = self.index(name).filter(is_new).cloned();
+        part.indexes.all.extend(new);
     }
 
     /// The names of a keyspace, if it has all of them in order.

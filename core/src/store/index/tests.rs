@@ -25,7 +25,11 @@ fn key(name: &str) -> Key<'_> {
 
 fn define(definitions: &[&str], store: &mut Store, version: Version) {
     let stored = |line: &&str| StoredDefinition::new(line.split(' ').map(str::as_bytes));
-    Catalog(definitions.iter().map(stored).collect()).save(store, version);
+    let mut catalog = Catalog::default();
+    for definition in definitions {
+        catalog.add(stored(definition));
+    }
+    catalog.save(store, version);
 }
 
 fn set_field(name: &str, field: Field<'_>, store: &mut Store, version: Version) {

@@ -9,6 +9,7 @@ use driftless_search::{Definition, Records as _};
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::store::Store;
+use crate::store::index::catalog::Listed;
 use crate::store::index::scan::Progress;
 use crate::store::index::watch::{Names, Note};
 use crate::store::index::{
@@ -205,18 +206,23 @@ impl Store {
         let is_load = !self.indexes.has_caught_up;
         self.indexes.catalog_version = self.get(INDEXES).map(|value| value.version);
         let mut all = Vec::new();
-        for stored in Catalog::of(self).0 {
+        let changed = self.changes.last().max(self.indexes.catalog_version.unwrap_or_default());
+        for Listed { stored, aliases } in Catalog::of(self).0 {
             if let Some(at) = old.iter().position(|index| *index.stored == stored) {
-                all.push(old.swap_remove(at));
+                let kept = all.push_mut(old.swap_remove(at));
+                // An alias may have left and returned since the last look.
+                if !aliases.is_empty() {
+                    kept.changed = changed;
+                }
+                kept.aliases = Arc::new(aliases);
             } else if let Ok(definition) = stored.parse() {
                 let contents = self.empty_index(Arc::new(definition));
                 all.push(SearchIndex {
+                    is_altered: old.iter().any(|index| stored.extends(&index.stored)),
                     stored: Arc::new(stored),
+                    aliases: Arc::new(aliases),
                     contents,
-                    changed: self
-                        .changes
-                        .last()
-                        .max(self.indexes.catalog_version.unwrap_or_default()),
+                    changed,
                     progress: Progress::begin_as(is_load),
                 });
             }

@@ -137,7 +137,12 @@ impl Comparison<'_> {
                 None if self.skips.has(&shown(&index.name)) => (),
                 None => self.note(&format!("{title}: the target lacks it")),
                 Some(copy) if copy.definition.is_err() => self.note_uncompared(copy),
-                Some(copy) if copy.is_like(index) => self.refused_keys(index)?,
+                Some(copy) if copy.is_like(index) => {
+                    if index.aliases.is_some() && index.aliases != copy.aliases {
+                        self.note(&format!("{title}: the aliases differ"));
+                    }
+                    self.refused_keys(index)?;
+                }
                 Some(_) => self.note(&format!("{title}: the definitions differ")),
             }
         }

@@ -1,10 +1,9 @@
-//! The search indexes of the earlier time. Like a key, each comes back only if it is missing.
+//! The search indexes and aliases of the earlier time. Like a key, each comes back only if it is
+//! missing.
 
-use std::convert::Infallible;
 use std::io;
 
-use driftless::indexes::Index;
-use driftless_core::command::contents::each_index;
+use driftless::indexes::{Index, shown};
 use driftless_core::store::Store;
 
 use super::target::Target;
@@ -18,11 +17,9 @@ pub(super) struct OldIndexes(Vec<Index>);
 impl OldIndexes {
     /// Each partition has all of them, unless it is damaged.
     pub(super) fn add(&mut self, store: &Store) {
-        let Ok(()) = each_index(store, |arguments| {
-            let index = Index::of_arguments(arguments);
-            self.0.extend(index.filter(|index| named(&self.0, &index.name).is_none()));
-            Ok::<_, Infallible>(())
-        });
+        let mut more = Index::all_in(store);
+        more.retain(|index| named(&self.0, &index.name).is_none());
+        self.0.append(&mut more);
     }
 
     pub(super) fn all(&self) -> &[Index] {
@@ -42,7 +39,8 @@ impl OldIndexes {
         }
         let present = listing.into_known();
         let mut left_out = 0;
-        self.0.retain(|index| {
+        self.0.retain_mut(|index| {
+            let lacks_alias = plan_aliases(index, &present, replaces);
             let (fate, is_wanted) = match named(&present, &index.name) {
                 None => ("is to be created", true),
                 Some(Index { definition: Err(why), .. }) => {
@@ -50,6 +48,9 @@ impl OldIndexes {
                     eprintln!("Warning: {title} exists, and is not compared: {RIGHTS} ({why})");
                     left_out += usize::from(replaces);
                     return false;
+                }
+                Some(found) if found.is_like(index) && lacks_alias => {
+                    ("exists, and is to get its aliases back", true)
                 }
                 Some(found) if found.is_like(index) => ("is skipped: it exists", false),
                 Some(_) if replaces => ("is to be overwritten", true),
@@ -78,4 +79,18 @@ impl OldIndexes {
         }
         Ok(())
     }
+}
+
+/// Keeps the aliases of an index that are to be restored. Returns whether there are any.
+fn plan_aliases(index: &mut Index, present: &[Index], replaces: bool) -> bool {
+    let Some(aliases) = &mut index.aliases else { return false };
+    aliases.retain(|alias| {
+        let Some(owner) = present.iter().find(|it| it.has_alias(alias)) else { return true };
+        if owner.name != index.name {
+            let fate = if replaces { "is to be taken from" } else { "is skipped: it belongs to" };
+            say!("the alias \"{}\" {fate} {}", shown(alias), owner.title());
+        }
+        replaces && owner.name != index.name
+    });
+    !aliases.is_empty()
 }

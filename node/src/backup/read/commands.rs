@@ -150,6 +150,9 @@ impl Commands<'_, '_> {
         {
             return self.reading.indexes.add(place, index);
         }
+        if let [b"FT.ALIASADD", alias, index] = words {
+            return self.reading.indexes.alias(place, alias, Some(index));
+        }
         let Some(mark) = mark_of(words) else { return self.command_of_backup(place, words) };
         if !is_end_mark(words) {
             return Note::parse(mark).map_or(Ok(()), |note| self.reading.note(place, note));

@@ -1,10 +1,11 @@
 //! Collects the search indexes that exist at the end of a file.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use super::{Place, Reading};
 use crate::backup::invalid;
-use crate::indexes::{Change, ELSEWHERE, Index};
+use crate::indexes::{Change, ELSEWHERE, Index, position_behind};
 
 /// No server has more. It bounds the work that a file can cause.
 pub(super) const MOST_INDEXES: usize = 4_096;
@@ -26,6 +27,26 @@ impl Indexes {
         }
         self.all.push(index);
         self.place = Some(place);
+        Ok(())
+    }
+
+    /// Gives an alias to the index with a name, or to none.
+    pub(super) fn alias(
+        &mut self,
+        place: Place,
+        alias: &[u8],
+        name: Option<&[u8]>,
+    ) -> io::Result<()> {
+        for aliases in self.all.iter_mut().flat_map(|index| &mut index.aliases) {
+            aliases.remove(alias);
+        }
+        let count: usize = self.all.iter().flat_map(|it| &it.aliases).map(BTreeSet::len).sum();
+        if count >= MOST_INDEXES {
+            return Err(invalid(format!("{place}: more than {MOST_INDEXES} aliases of indexes")));
+        }
+        if let Some(index) = self.all.iter_mut().find(|index| Some(&index.name[..]) == name) {
+            index.aliases.get_or_insert_default().insert(alias.to_vec());
+        }
         Ok(())
     }
 
@@ -61,10 +82,17 @@ impl Reading<'_> {
             Some(Change::Create(index)) if indexes.is_elsewhere => {
                 indexes.add(place, Index::left_out(&index.name, ELSEWHERE))?;
             }
-            Some(Change::Create(index) | Change::Spoil(index)) => indexes.add(place, index)?,
+            Some(Change::Create(index)) => indexes.add(place, index)?,
+            Some(Change::Spoil(index)) => match position_behind(&indexes.all, &index.name) {
+                Some(at) => indexes.all[at].definition = index.definition,
+                None => indexes.add(place, index)?,
+            },
+            Some(Change::Alias { alias, index }) => {
+                indexes.alias(place, &alias, index.as_deref())?;
+            }
             Some(Change::Extend { name, fields }) => {
-                if let Some(index) = indexes.all.iter_mut().find(|it| it.name == name) {
-                    *index = index.with_fields(&fields);
+                if let Some(at) = position_behind(&indexes.all, &name) {
+                    indexes.all[at] = indexes.all[at].with_fields(&fields);
                 }
             }
             Some(Change::Drop { deletes_keys: true, .. }) => {
@@ -73,7 +101,9 @@ impl Reading<'_> {
                     "{place}: {problem}: run BGREWRITEAOF in Redis first"
                 )));
             }
-            Some(Change::Drop { name, .. }) => indexes.all.retain(|it| it.name != name),
+            Some(Change::Drop { name, .. }) => {
+                position_behind(&indexes.all, &name).map(|at| indexes.all.remove(at));
+            }
             Some(Change::LeftOut(warning)) => self.contents.warnings.push(warning),
         }
         self.bound(place)

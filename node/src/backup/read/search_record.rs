@@ -21,7 +21,7 @@ use super::items::Items;
 use crate::backup::frame::Framer;
 use crate::backup::script::Fault;
 use crate::indexes::valkey::Section;
-use crate::indexes::{HAS_ALIAS, HAS_SYNONYMS, Index, UNDECODED, Words, put_line, put_list};
+use crate::indexes::{HAS_SYNONYMS, Index, UNDECODED, Words, put_line, put_list};
 
 /// The names of the records' types.
 const REDIS: &str = "ft_index0";
@@ -129,11 +129,14 @@ impl Record<'_, '_> {
         let [_place, count] = self.items.numbers()?;
         for number in 1..=count.min(MOST_INDEXES as u64 + 1) {
             let name = self.items.text()?;
-            let Some(definition) = self.definition() else {
+            let definition = self.definition();
+            let Some((definition, aliases)) = definition.and_then(|it| Some((it, self.texts()?)))
+            else {
                 self.indexes.push(Index::left_out(&name, UNDECODED));
                 return (number == count).then_some(());
             };
-            self.indexes.push(Index::checked(&name, definition.map_err(str::to_owned)));
+            let index = Index::checked(&name, definition.map_err(str::to_owned));
+            self.indexes.push(index.with_aliases(&aliases));
         }
         Some(())
     }
@@ -162,11 +165,10 @@ impl Record<'_, '_> {
         if flags & TEMPORARY != 0 {
             put_line(&format!("TEMPORARY {lifetime}"), &mut words);
         }
-        Some(match self.texts()?.len() {
+        Some(match synonyms {
             _ if !is_english => Err("only English is supported"),
-            _ if synonyms > 0 => Err(HAS_SYNONYMS),
             0 => Ok([words, schema].concat()),
-            _ => Err(HAS_ALIAS),
+            _ => Err(HAS_SYNONYMS),
         })
     }
 

@@ -1,9 +1,11 @@
 //! Clients that write hashes and JSON documents in keyspace 0, define indexes on them, and search.
 //! The model follows those keys, and `QueryEqualsScan` judges the replies.
 
+mod changes;
 mod queries;
 mod writes;
 
+use driftless_core::ring::Level;
 use driftless_core::rng::Chance;
 
 use crate::connections::Clients;
@@ -74,6 +76,9 @@ impl Searches {
     /// Sends some writes, and often a command on an index right behind them.
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let writer = Writer::new(clients.options);
+        let mut engines = clients.machines.engines_at(clients.connections[client].node);
+        let has_aliases = engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8);
+        drop(engines);
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
         let index = chance.index(INDEXES.len());
@@ -83,7 +88,9 @@ impl Searches {
             writes.extend(self.created[index].clone());
         }
         let last = chance.chance(3, 4).then(|| self.on_index(index, chance));
-        for command in &writes {
+        // The reply to such a command does not show whether an index of its own name exists.
+        let changing = (has_aliases && chance.chance(1, 2)).then(|| changes::draw(chance));
+        for command in writes.iter().chain(&changing) {
             clients.send_untagged(client, &borrow(command));
         }
         match last {

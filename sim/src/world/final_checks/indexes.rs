@@ -35,7 +35,7 @@ fn find(
     places.find_map(|(node, partition)| look(node, &machines.view(node, partition)?))
 }
 
-/// A partition whose definitions differ from those of the first one.
+/// A partition whose definitions or aliases differ from those of the first one.
 fn other_catalog(world: &World) -> Option<String> {
     let mut first = None;
     let what = find(world, |node, view| {
@@ -44,8 +44,8 @@ fn other_catalog(world: &World) -> Option<String> {
             return None;
         }
         let mut own = Vec::new();
-        let Ok(()) = each_index(view.store(), |words| {
-            own.push(words.join(&b' ').escape_ascii().to_string());
+        let Ok(()) = each_index(view.store(), |words, aliases| {
+            own.push([words, aliases].concat().join(&b' ').escape_ascii().to_string());
             Ok::<_, std::convert::Infallible>(())
         });
         let first = first.get_or_insert_with(|| own.clone());

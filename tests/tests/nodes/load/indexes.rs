@@ -183,7 +183,7 @@ fn an_aof_leaves_the_indexes_of_its_end() {
         "FLUSHALL",
         "FT._CREATEIFNX dropped SCHEMA t TEXT",
         "FT._CREATEIFNX books PREFIX 1 book: SCHEMA title TEXT",
-        "FT._CREATEIFNX places SCHEMA at GEO",
+        "FT._CREATEIFNX places SCHEMA at GEOSHAPE",
         "FT._CREATEIFNX words SCHEMA t TEXT",
         "FT.SYNUPDATE words g1 horse pony",
         "MULTI",
@@ -196,7 +196,7 @@ fn an_aof_leaves_the_indexes_of_its_end() {
         "FLUSHDB",
     ]);
     let path = node.write("appendonly.aof", &aof);
-    node.load(&path, false, "the index \"places\": The field type GEO is not supported");
+    node.load(&path, false, "the index \"places\": The field type GEOSHAPE is not supported");
     node.load(&path, false, "the index \"words\": it has synonyms");
     node.load_without(&path, "places,words");
     assert_eq!(node.ask("ft._list"), "books");
@@ -219,18 +219,17 @@ fn a_follower_takes_indexes_from_the_snapshot_and_the_stream() {
         "HSET book:1 shelf top",
         "EXEC",
         "FT.DROPINDEX parts DD",
-        "FT._CREATEIFNX places SCHEMA at GEO",
+        "FT._CREATEIFNX places SCHEMA at GEOSHAPE",
         "FT._ALTERIFNX books SCHEMA ADD shelf TAG",
     ]);
     wait_for(&node, QUERY, FOUND);
     assert_eq!(node.ask("ft._list"), "books");
     assert_eq!(node.ask("exists part:1 part:2 plain"), "1");
-    follower.says("leaves out the index \"places\": The field type GEO is not supported");
+    follower.says("leaves out the index \"places\": The field type GEOSHAPE is not supported");
     send(&["FLUSHALL", "FT.CREATE last SCHEMA t TAG"]);
     wait_for(&node, "ft._list", "last");
-    send(&["FT._ALIASADDIFNX latest last"]);
-    follower
-        .ends(false, "the index \"last\": it has an alias, and aliases are not supported. To go");
+    send(&["FT._ALIASADDIFNX latest last", "FT.SYNUPDATE latest g1 horse pony"]);
+    follower.ends(false, "the index \"last\": it has synonyms, which are not supported. To go");
 }
 
 #[test]
@@ -240,8 +239,8 @@ fn a_cutover_fails_while_the_target_lacks_an_index_of_the_source() {
     let _follower = Tool::start(&node, &["follow", "--skip-index=*", &primary.address]);
     let sample = fs::read(file(SAMPLE)).expect("it is there");
     let stream = arrays(&[
-        "FT._CREATEIFNX places SCHEMA at GEO",
-        "FT._CREATEIFNX dropped SCHEMA at GEO",
+        "FT._CREATEIFNX places SCHEMA at GEOSHAPE",
+        "FT._CREATEIFNX dropped SCHEMA at GEOSHAPE",
         "FT._DROPINDEXIFX dropped",
         "SET last 1",
     ]);
@@ -262,7 +261,7 @@ fn a_scanned_backup_is_incomplete_without_an_index_or_the_users() {
     let refusal = || b"-NOPERM no\r\n".to_vec();
     let none = b"$26\r\nsearch_number_of_indexes:0\r\n".to_vec();
     for (replies, code) in [
-        (vec![("FT._LIST", arrays(&["books"])), ("FT.INFO books", info_of_redis("GEO"))], 3),
+        (vec![("FT._LIST", arrays(&["books"])), ("FT.INFO books", info_of_redis("GEOSHAPE"))], 3),
         (vec![("ACL LIST", refusal())], 3),
         (vec![("FT._LIST", refusal())], 3),
         (vec![("FT._LIST", refusal()), ("INFO modules", none)], 0),
@@ -293,7 +292,7 @@ fn a_follower_asks_for_the_indexes_that_the_snapshot_does_not_reveal() {
 }
 
 /// The reply of Redis to FT.INFO, for an index on `book:` with the field `shelf`.
-fn info_of_redis(field: &str) -> Vec<u8> {
+pub(super) fn info_of_redis(field: &str) -> Vec<u8> {
     let start = b"*6\r\n+index_name\r\n+books\r\n+index_definition\r\n\
                   *6\r\n+key_type\r\n+HASH\r\n+default_score\r\n$1\r\n1\r\n+prefixes\r\n";
     let field = arrays(&[&format!("identifier shelf attribute shelf type {field}")]);
@@ -311,7 +310,7 @@ fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
     source.filter().replies = vec![
         ("FT._LIST", b"*2\r\n+books\r\n+places\r\n".into()),
         ("FT.INFO books", info_of_redis("TAG SEPARATOR , SORTABLE")),
-        ("FT.INFO places", info_of_redis("GEO")),
+        ("FT.INFO places", info_of_redis("GEOSHAPE")),
     ];
     compare("the index \"books\": the definitions differ");
     compare("the index \"surplus\": only the target has it");
@@ -319,10 +318,10 @@ fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
     Tool::start(&node, &["follow", &source.address]).ends(false, "--skip-index 'places'");
     let follower = Tool::start(&node, &["follow", "--skip-index=places", &source.address]);
     follower.says("has scanned");
-    follower.says("leaves out the index \"places\": The field type GEO is not supported");
+    follower.says("leaves out the index \"places\": The field type GEOSHAPE is not supported");
     assert_eq!(node.ask("ft._list"), "books");
     assert_eq!(node.ask(QUERY), FOUND);
-    compare("the index \"places\": The field type GEO is not supported");
+    compare("the index \"places\": The field type GEOSHAPE is not supported");
     let skipping = || Tool::start(&node, &["compare", "--skip-index=places", &source.address]);
     skipping().ends(true, "Both sides are equal");
     source.filter().replies.push(("FT.EXPLAIN books john", b"$13\r\n<JN(expanded)\r\n".into()));

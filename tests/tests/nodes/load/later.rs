@@ -70,7 +70,6 @@ fn an_index_of_redis_stack_keeps_each_option_or_is_named() {
     let path = file("search-2.10.rdb");
     for cause in [
         "\"synonyms\": it has synonyms",
-        "\"alias\": it has an alias",
         "\"german\": only English",
         "\"filter\": FILTER is not supported",
         "\"shapes\": The field type GEOSHAPE",
@@ -81,7 +80,8 @@ fn an_index_of_redis_stack_keeps_each_option_or_is_named() {
         node.load(&path, false, cause);
     }
     node.load_without(&path, "*");
-    assert_eq!(node.ask("ft._list"), "options");
+    assert_eq!(node.ask("ft._list"), "options alias");
+    assert!(node.ask("ft.info other").starts_with("index_name alias "));
     let expected = "ON HASH PREFIX 2 a: b: SCORE 0.5 STOPWORDS 1 foo SCHEMA \
         t AS text TEXT WEIGHT 2 NOSTEM WITHSUFFIXTRIE INDEXEMPTY SORTABLE \
         g TAG SEPARATOR ; CASESENSITIVE INDEXMISSING n NUMERIC SORTABLE UNF NOINDEX \

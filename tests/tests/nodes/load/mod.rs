@@ -2,6 +2,7 @@
 //! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
 //! Those that begin with `made-` were put together from the description of their format.
 
+mod aliases;
 mod cutover;
 mod follow;
 mod gentle;

@@ -24,6 +24,8 @@ use driftless_tests::info::connect;
 use driftless_tests::launched::ports_in_a_row;
 use redis::{Commands as _, Connection, RedisResult, cmd};
 
+use crate::catalog::play;
+
 const KEYS: &str = include_str!("../../../releases/0.1.0/keys.txt");
 const FIRST_KEYS: &str = include_str!("../../../releases/0c079ce/keys.txt");
 /// The answer of `ACL LIST`, without the hashes of passwords.
@@ -52,6 +54,28 @@ fn the_log_of_a_killed_node_opens() {
 fn the_snapshots_of_three_nodes_open() {
     let nodes = ["data/cluster/node1", "data/cluster/node2", "data/cluster/node3"];
     check_directories("0.1.0/three-nodes", &nodes, &["--partitions", "4"]);
+}
+
+#[test]
+fn aliases_alterations_and_points_wait_for_the_upgrade_of_the_ring() {
+    const LATER: [&str; 5] = [
+        "FT.CREATE places SCHEMA at GEO",
+        "FT.ALTER books SCHEMA ADD n NUMERIC",
+        "FT.ALIASADD a books",
+        "FT.ALIASUPDATE a places",
+        "FT.ALIASDEL a",
+    ];
+    let unpacked = Unpacked::new("0.1.0/one-node", &["one"]);
+    let cluster = open(&unpacked, (1, 1), &[], |cluster, at| check_node(cluster, at, KEYS));
+    let client = &mut connect(&cluster.url(0)).expect("the node takes connections");
+    play(client, "FT.CREATE books SCHEMA t TAG -> OK");
+    for line in LATER {
+        play(client, &format!("{line} -> ERR this command needs `driftless ring upgrade` first"));
+    }
+    cmd("RING").arg("UPGRADE").exec(client).expect("its one node is of this release");
+    for line in LATER {
+        play(client, &format!("{line} -> OK"));
+    }
 }
 
 #[test]

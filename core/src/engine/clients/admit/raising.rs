@@ -24,6 +24,7 @@ use crate::ring::{Change, Level};
 use crate::time::Instant;
 
 const SETUSER: CommandId = CommandId::named("acl|setuser");
+const FT_CREATE: CommandId = CommandId::named("ft.create");
 const RING_SET: CommandId = CommandId::named("ring|set");
 const UPGRADE: CommandId = CommandId::named("ring|upgrade");
 
@@ -90,6 +91,7 @@ impl Raising {
         let needed = match spec.id {
             UPGRADE => return self.upgrade(client, context),
             SETUSER => command::access::level_of_rules(args),
+            FT_CREATE => command::level_of_definition(args),
             RING_SET if splits_multi_key(args) => Level::RELEASE_0_8,
             _ => spec.level,
         };

@@ -118,7 +118,7 @@ impl ParkedCommands {
         None
     }
 
-    /// Lets all partitions apply FT.CREATE or FT.DROPINDEX, as one transaction if they are several.
+    /// Lets all partitions change their catalogs, as one transaction if they are several.
     pub(super) fn change_indexes(
         &mut self,
         asked: &Asked<'_>,

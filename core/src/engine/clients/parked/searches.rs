@@ -16,7 +16,7 @@ use crate::bytes::Malformed;
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
 use crate::command::{
-    Horizons, Inquiry, Merge, Question, SEARCH_REPLACED, SearchNext as Next, StepLimit,
+    Horizons, Inquiry, Merge, Question, Reach, SEARCH_REPLACED, SearchNext as Next, StepLimit,
     dated_replies,
 };
 use crate::context::Context;
@@ -59,7 +59,7 @@ pub(in crate::engine) struct Searches {
 struct Search {
     command: StoredCommand,
     inquiry: Inquiry,
-    /// Whether its user may not read all keys.
+    /// Whether its user may not use every index.
     is_restricted: bool,
     /// Whether a round is on its way.
     is_asking: bool,
@@ -95,7 +95,7 @@ impl Searches {
         if refuses_copies(asked, context.partitioning.partitions() as usize, context) {
             return;
         }
-        let is_restricted = !may_use(asked, &[b""], false, users, context);
+        let is_restricted = !may_use(asked, Reach::ANY, false, users, context);
         let inquiry = match inquiry_of(asked, is_restricted, context) {
             Ok(inquiry) => inquiry,
             Err(error) => return context.reply_bytes(ticket, &error),
@@ -154,7 +154,7 @@ impl Searches {
         }
     }
 
-    /// Takes the replies to a round. Returns an FT.DROPINDEX that the partitions can apply now, or
+    /// Takes the replies to a round. Returns a change that the partitions can apply now, or
     /// an FT.SEARCH for the coordinator.
     pub(super) fn take(
         &mut self,
@@ -282,8 +282,11 @@ impl Search {
         let mut buffer = ArgsBuffer::default();
         let asked = &self.command.asked(&mut buffer);
         let writes = self.inquiry.writes_keys();
-        let may_use = |prefixes: &[&[u8]]| may_use(asked, prefixes, writes, users, context);
+        let may_use = |reach: Reach<'_>| may_use(asked, reach, writes, users, context);
         let next = self.inquiry.take(&replies, &asked.args, may_use);
+        if let Some(pinned) = self.inquiry.pinned(&asked.args) {
+            self.command.replace(pinned);
+        }
         next.unwrap_or_else(|Malformed| Next::Failed(MALFORMED.to_vec()))
     }
 
@@ -362,10 +365,10 @@ fn inquiry_of(
     Ok(inquiry)
 }
 
-/// Whether the user of a command may run it on an index with these prefixes.
+/// Whether the user of a command may run it on an index.
 fn may_use(
     asked: &Asked<'_>,
-    prefixes: &[&[u8]],
+    reach: Reach<'_>,
     writes: bool,
     users: &Users,
     context: &Context<'_>,
@@ -373,5 +376,5 @@ fn may_use(
     let client = context.sessions.client(asked.ticket.client).expect("its command is open");
     let account = client.connection.account.as_ref().unwrap_or(users.accounts.default_account());
     client.connection.is_of_node
-        || account.user.may_use_prefixes(asked.spec, &asked.args, prefixes, writes)
+        || account.user.may_use_index(asked.spec, &asked.args, reach, writes)
 }

@@ -4,7 +4,7 @@
 use std::io;
 
 use driftless::backup::Place;
-use driftless::indexes::{Index, UNNAMED};
+use driftless::indexes::{Index, UNNAMED, shown};
 
 use super::tally::Tally;
 use crate::app::cli::{Cli, connect};
@@ -27,7 +27,7 @@ pub(super) fn skips(cli: &Cli) -> Skips {
 }
 
 impl Indexes {
-    /// Fails if the server has another index under one of the names.
+    /// Fails if the server has another index under one of the names or aliases.
     pub(super) fn check(&self, cli: &Cli) -> io::Result<()> {
         if cli.keys_only || cli.keyspace > 0 {
             return Ok(());
@@ -37,6 +37,18 @@ impl Indexes {
             let found = indexes::named(&present, &index.name);
             found.is_some_and(|found| found.definition.is_ok() && !found.is_like(index))
         };
+        for index in self.usable() {
+            let mut others = present.iter().filter(|other| other.name != index.name);
+            let shared = |other: &Index| index.known_aliases().find(|it| other.has_alias(it));
+            if let Some(alias) = others.find_map(shared) {
+                return Err(io::Error::other(format!(
+                    "{}: the server has its alias \"{}\" for another index: remove that with \
+                     FT.ALIASDEL, or keep it with --keys-only",
+                    index.title(),
+                    shown(alias)
+                )));
+            }
+        }
         self.usable().find(differs).map_or(Ok(()), |index| {
             let way_out = "drop it with FT.DROPINDEX, or keep it with --keys-only";
             Err(io::Error::other(format!("{}: {DIFFERS}: {way_out}", index.title())))

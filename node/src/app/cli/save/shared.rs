@@ -48,7 +48,7 @@ pub(super) fn save_indexes(
     }
     let all = listing.into_known();
     for index in &all {
-        index.command().map_or(Ok(()), |command| writer.index(&command[1..]))?;
+        writer.index(index)?;
         if let Some(warning) = index.warning() {
             progress.say(&format!("Warning: {warning}"));
             writer.remark(&format!("the backup {warning}"))?;

@@ -1,4 +1,4 @@
-//! Gives the target the search indexes of the source.
+//! Gives the target the search indexes and aliases of the source.
 //!
 //! These commands cannot be part of a transaction, so each step can be repeated. An index that
 //! cannot be copied in full stops the follower, unless the operator skips it. The checkpoint then
@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::{io, slice};
 
-use driftless::indexes::{Change, ELSEWHERE, Index, UNDECODED, UNNAMED, shown};
+use driftless::indexes::{Change, ELSEWHERE, Index, UNDECODED, UNNAMED, position_behind, shown};
 
 use super::target::Target;
 use crate::app::indexes::{self, Listing, Skips, named};
@@ -51,10 +51,17 @@ pub(super) fn apply(
         Change::Extend { name, .. } if is_lost(name, target) => Ok(()),
         Change::Extend { name, fields } => {
             let present = target.retry(indexes::list)?.into_known();
-            named(&present, name).map_or(Ok(()), |old| change_to(&old.with_fields(fields), target))
+            let old = position_behind(&present, name).map(|at| &present[at]);
+            old.map_or(Ok(()), |old| change_to(&old.with_fields(fields), target))
         }
-        Change::Spoil(index) => change_to(index, target),
-        Change::Drop { name, deletes_keys } => remove(name, *deletes_keys, target),
+        Change::Spoil(index) => {
+            change_to(&Index { name: own_name(&index.name, target)?, ..index.clone() }, target)
+        }
+        Change::Drop { name, deletes_keys } => {
+            remove(&own_name(name, target)?, *deletes_keys, target)
+        }
+        Change::Alias { alias, index: Some(name) } => move_alias(alias, name, target),
+        Change::Alias { alias, index: None } => remove_alias(alias, target),
         Change::LeftOut(warning) => {
             target.warnings.show(warning.clone());
             Ok(())
@@ -77,10 +84,20 @@ pub(super) fn check_shard(shard: &Shard, target: &Target) -> io::Result<()> {
     check(&listing.map_err(|error| shard.blame(&error))?.into_known(), target)
 }
 
-/// Creates or replaces indexes.
+/// Creates or replaces indexes. One whose aliases are known keeps no others.
 pub(super) fn put_all(wanted: &[Index], target: &mut Target) -> io::Result<()> {
     check(wanted, target)?;
-    wanted.iter().try_for_each(|index| put(index, target))
+    wanted.iter().try_for_each(|index| put(index, target))?;
+    let is_known = |index: &Index| index.definition.is_ok() && index.aliases.is_some();
+    if !wanted.iter().any(is_known) {
+        return Ok(());
+    }
+    for copy in target.retry(indexes::list)?.into_known() {
+        let Some(index) = named(wanted, &copy.name).filter(|it| is_known(it)) else { continue };
+        let mut surplus = copy.known_aliases().filter(|alias| !index.has_alias(alias));
+        surplus.try_for_each(|alias| remove_alias(alias, target))?;
+    }
+    Ok(())
 }
 
 /// Drops all indexes with other names. So one that is left out can be made by hand.
@@ -149,6 +166,29 @@ fn listed(shard: &Shard) -> Option<Vec<Index>> {
 
 fn is_lost(name: &[u8], target: &Target) -> bool {
     target.checkpoint().lost_indexes.names.contains(&shown(name))
+}
+
+/// The name of the index that a command of the stream means. It may have used an alias.
+fn own_name(name: &[u8], target: &mut Target) -> io::Result<Vec<u8>> {
+    let present = target.retry(indexes::list)?.into_known();
+    let at = position_behind(&present, name).filter(|_| !is_lost(name, target));
+    Ok(at.map_or(name, |at| &present[at].name).to_vec())
+}
+
+/// An index that cannot get an alias is left out from now on.
+fn move_alias(alias: &[u8], name: &[u8], target: &mut Target) -> io::Result<()> {
+    let outcome = attempt(target, |connection| indexes::move_alias(connection, alias, name))?;
+    let Err(why) = outcome else { return Ok(()) };
+    change_to(&Index::left_out(name, &why), target)?;
+    // It must not go on naming its former index.
+    remove_alias(alias, target)
+}
+
+fn remove_alias(alias: &[u8], target: &mut Target) -> io::Result<()> {
+    if let Err(why) = attempt(target, |connection| indexes::remove_alias(connection, alias))? {
+        target.warnings.show(format!("cannot remove {why}"));
+    }
+    Ok(())
 }
 
 /// Follows a change of an index. If that is left out from now on, its copy must not stay.

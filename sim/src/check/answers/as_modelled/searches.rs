@@ -6,7 +6,10 @@
 //! transaction across partitions is acknowledged while it still has its locks, so no state before
 //! their end counts.
 //!
-//! Finds: `QueryPassesNotedKeys`, `SearchSkipsFailedPartition`.
+//! A command may name its index by an alias. All partitions then show the same index.
+//!
+//! Finds: `QueryPassesNotedKeys`, `SearchSkipsFailedPartition`, `IndexKeepsOldAliases`,
+//! `AlterKeepsOldIndex`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -31,6 +34,14 @@ pub(crate) const NAME: &str = "QueryEqualsScan";
 
 /// The ends of the errors for a missing index.
 const MISSING: [&[u8]; 3] = [b": no such index", b"Unknown index name", b"Unknown Index name"];
+
+/// The beginnings of the other errors that depend on the definitions and aliases.
+const REFUSALS: [&[u8]; 5] =
+    [b"Index already exists", ALIAS_EXISTS, NO_ALIAS, NONE_TO_NAME, UNKNOWN_FIELD];
+const ALIAS_EXISTS: &[u8] = b"Alias already exists";
+const NO_ALIAS: &[u8] = b"Alias does not exist";
+const NONE_TO_NAME: &[u8] = b"Unknown index name (or name is an alias itself)";
+const UNKNOWN_FIELD: &[u8] = b"ERR Unknown field";
 
 /// The states that one partition has had while a client waited.
 struct Share<'a> {
@@ -63,7 +74,7 @@ pub(crate) struct Exchange {
     pub(crate) answered: Moment,
     pub(crate) words: Vec<Bytes>,
     pub(crate) answer: Bytes,
-    /// Whether it is FT.CREATE or FT.DROPINDEX.
+    /// Whether it changes an index or an alias.
     pub(crate) is_write: bool,
 }
 
@@ -89,7 +100,9 @@ impl AsModelled {
         let &Exchange { client, since, ref words, ref answer, is_write, .. } = exchange;
         let Ok(Some((got, _))) = decode(answer) else { return Ok(()) };
         let is_judged = match got {
-            Value::Error(text) => is_missing(&got) || text == b"Index already exists",
+            Value::Error(text) => {
+                is_missing(&got) || REFUSALS.iter().any(|it| text.starts_with(it))
+            }
             Value::Simple(text) => text == b"OK",
             _ => matches!(got, Value::Array(_)),
         };
@@ -132,7 +145,8 @@ impl AsModelled {
                 && log.shortened_since(since).next().is_none()
         };
         let is_promised = self.has_level_since(since) == Some(true) && !self.has_split;
-        let has_hits = words[0].eq_ignore_ascii_case(b"ft.search") && !is_missing(got);
+        let has_hits =
+            words[0].eq_ignore_ascii_case(b"ft.search") && !matches!(got, Value::Error(_));
         if !is_promised || !has_hits || logs.len() == 1 || !logs.iter().all(is_linear) {
             return Ok(());
         }
@@ -209,29 +223,52 @@ impl Window<'_> {
         if name == b"ft._list" {
             return self.judge_list(got);
         }
-        let index = &words[1];
-        let is_missing_in =
-            |it: &Share<'_>| it.states.iter().any(|it| it.definition(index).is_none());
-        if is_missing(got) {
-            // All partitions drop an index together, and a round need not ask each of them.
-            let was_missing = self.shares.iter().any(is_missing_in);
-            return if was_missing { Ok(()) } else { Err("a reply from the index".into()) };
+        if name.starts_with(b"ft.alias") {
+            return self.judge_alias(&name, &words[1], words.get(2).map(Vec::as_slice), got);
         }
-        if name == b"ft.create" && matches!(got, Value::Simple(_)) {
-            let is_new = self.shares.iter().all(is_missing_in);
-            return if is_new { Ok(()) } else { Err("`Index already exists`".into()) };
+        let index = &words[1];
+        if name == b"ft.create" {
+            let is_new = matches!(got, Value::Simple(_));
+            let fits = |it: &Database| it.definition(index).is_none() == is_new;
+            let is_right = if is_new { self.has_each(fits) } else { self.has_any(fits) };
+            return if is_right { Ok(()) } else { Err("the other reply".into()) };
         }
         let states = self.shares.iter().flat_map(|share| &share.states);
-        let definitions: BTreeSet<_> = states.filter_map(|it| it.definition(index)).collect();
+        let mut definitions: BTreeSet<_> =
+            states.filter_map(|it| it.definition_behind(index)).collect();
+        if is_missing(got) {
+            // All partitions drop an index together, and a round need not ask each of them. A
+            // change stays with the index that it has met, even if its alias moves on.
+            let is_change = name == b"ft.alter" || name == b"ft.dropindex";
+            let lacks_met =
+                |it: &Database| definitions.iter().any(|met| it.definition(&met[0]).is_none());
+            let was_missing = self
+                .has_any(|it| it.definition_behind(index).is_none() || is_change && lacks_met(it));
+            return if was_missing { Ok(()) } else { Err("a reply from the index".into()) };
+        }
+        if name == b"ft.search" {
+            let fits = |definition: &&[Bytes]| {
+                Schema::parse(definition).is_none_or(|it| Query::parse(&words[2..], &it).is_some())
+            };
+            let fitting: BTreeSet<_> = definitions.iter().copied().filter(fits).collect();
+            if matches!(got, Value::Error(_)) {
+                let may_lack_field = fitting.len() < definitions.len();
+                return if may_lack_field { Ok(()) } else { Err("hits by all its fields".into()) };
+            }
+            if !fitting.is_empty() {
+                definitions = fitting;
+            }
+        }
         let mut verdict = Err("no reply from an index that no partition has".into());
         for definition in definitions {
             let Some(schema) = Schema::parse(definition) else {
                 Excuse::QueryUnknown.count();
                 return Ok(());
             };
+            let window = || self.with(index, definition);
             verdict = verdict.or_else(|_: String| match &name[..] {
-                b"ft.search" => self.with(definition)?.judge_page(&schema, &words[2..], got),
-                b"ft.info" => self.with(definition)?.judge_counts(&schema, got),
+                b"ft.search" => window()?.judge_page(&schema, &words[2..], got),
+                b"ft.info" => window()?.judge_counts(&schema, got),
                 b"ft.dropindex" if words.len() > 2 => self.judge_deletion(&schema),
                 _ => Ok(()),
             });
@@ -239,18 +276,55 @@ impl Window<'_> {
         verdict
     }
 
-    /// Only the states that have a definition. Each partition needs one.
-    fn with(&self, definition: &[Bytes]) -> Result<Self, String> {
+    /// Whether some partition has had such a state.
+    fn has_any(&self, fits: impl Fn(&Database) -> bool) -> bool {
+        self.shares.iter().flat_map(|share| &share.states).any(|state| fits(state))
+    }
+
+    /// Whether each partition has had one.
+    fn has_each(&self, fits: impl Fn(&Database) -> bool) -> bool {
+        self.shares.iter().all(|share| share.states.iter().any(|state| fits(state)))
+    }
+
+    /// Only the states in which a name stands for a definition. Each partition needs one.
+    fn with(&self, name: &[u8], definition: &[Bytes]) -> Result<Self, String> {
         let mut shares = Vec::new();
         for Share { id, states } in &self.shares {
             let mut states = states.clone();
-            states.retain(|state| state.definition(&definition[0]) == Some(definition));
+            states.retain(|state| state.definition_behind(name) == Some(definition));
             if states.is_empty() {
                 return Err(format!("no reply while p{} is locked, or lacks the index", id.0));
             }
             shares.push(Share { id: *id, states });
         }
         Ok(Self { partitioning: self.partitioning, shares })
+    }
+
+    /// A command that gives an alias to an `index`, or removes it.
+    fn judge_alias(
+        &self,
+        name: &[u8],
+        alias: &[u8],
+        index: Option<&[u8]>,
+        got: &Value<'_>,
+    ) -> Verdict {
+        let has_alias = |it: &Database| it.owner_of(alias).is_some();
+        let is_right = match got {
+            Value::Error(ALIAS_EXISTS) => self.has_any(has_alias),
+            Value::Error(NO_ALIAS) => self.has_any(|it| !has_alias(it)),
+            Value::Error(_) => {
+                self.has_any(|it| index.is_some_and(|index| it.definition(index).is_none()))
+            }
+            _ => {
+                let was_possible = match name {
+                    b"ft.aliasadd" => self.has_each(|it| !has_alias(it)),
+                    b"ft.aliasdel" => self.has_each(has_alias),
+                    _ => true,
+                };
+                was_possible && self.has_each(|it| it.owner_of(alias) == index)
+            }
+        };
+        if is_right { Ok(()) } else { Err("a reply that fits the aliases of that time".into()) }
     }
 
     fn judge_list(&self, got: &Value<'_>) -> Verdict {

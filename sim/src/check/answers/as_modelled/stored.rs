@@ -31,9 +31,13 @@ pub fn database(store: &Store, now: i64) -> Database {
             }
         });
     }
-    let Ok(()) = each_index(store, |words| {
+    let Ok(()) = each_index(store, |words, aliases| {
         let value = Value::List(words.iter().map(|word| word.to_vec()).collect());
         database.put(indexes::place_of(words[0]), Some(Rc::new(Item { value, deadline: None })));
+        for alias in aliases {
+            let item = Item { value: Value::List(vec![words[0].to_vec()]), deadline: None };
+            database.put(indexes::place_of_alias(alias), Some(Rc::new(item)));
+        }
         Ok::<_, Infallible>(())
     });
     database.expire(now);

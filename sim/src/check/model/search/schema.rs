@@ -128,7 +128,7 @@ impl Schema {
 impl Attribute {
     fn parse(rest: &mut &[Bytes], is_on_json: bool) -> Option<Self> {
         let identifier = take_word(rest)?;
-        let source = if is_on_json { identifier.strip_prefix("$.")? } else { &identifier };
+        let source = identifier.strip_prefix("$.").filter(|_| is_on_json).unwrap_or(&identifier);
         source.chars().all(char::is_alphanumeric).then_some(())?;
         let name = if take_all(rest, &["AS"]) { take_word(rest)? } else { identifier.clone() };
         let kind = match &*take_word(rest)? {
