@@ -143,5 +143,7 @@ crate::tally::counted! {
         MigrationUnrecorded,
         /// A scenario uses an index or a query outside the vocabulary of the model.
         QueryUnknown,
+        /// The partitions had thousands of combinations of states while an aggregation waited.
+        TooManyStates,
     }
 }

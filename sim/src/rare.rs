@@ -159,6 +159,10 @@ crate::tally::counted! {
         HitsCompared,
         /// The same with several partitions.
         HitsComparedAcross,
+        /// The rows of an aggregation over several partitions are compared with the model.
+        RowsComparedAcross,
+        /// The same for several pages of a cursor.
+        CursorCompared,
         /// A replica needs more than one turn to build an index.
         IndexBuilding,
         /// A query needs more steps than a quick one has, and runs again as a slow one.

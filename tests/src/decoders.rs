@@ -45,14 +45,14 @@ pub use lua::{cjson, cmsgpack, lua, structs};
 pub use recording::recording;
 pub use restore::restore;
 pub use ring::{changes, ring};
-pub use search::search;
+pub use search::{partial_rows, search};
 pub use texts::{answers, greeting, settings, stories};
 
 /// A decoder: its name, a function that feeds it any bytes, and samples of valid input.
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 31] = [
+pub const DECODERS: [Decoder; 32] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -80,6 +80,7 @@ pub const DECODERS: [Decoder; 31] = [
     ("cbor", cbor, json::cbor_samples),
     ("json_paths", json_paths, json::path_samples),
     ("search", search, search::samples),
+    ("partial_rows", partial_rows, search::partial_samples),
     ("answers", answers, texts::answers_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),

@@ -4,6 +4,7 @@
 
 extern crate alloc;
 
+mod aggregate;
 mod analysis;
 mod definition;
 mod error;
@@ -19,6 +20,7 @@ mod text;
 mod vector;
 mod words;
 
+pub use aggregate::{Aggregation, Cell, Paging, Partial, Table};
 pub use definition::Definition;
 pub use error::Error;
 pub use field::Field;

@@ -28,6 +28,22 @@ pub(crate) fn decode(bytes: &[u8]) -> Cow<'_, str> {
     Cow::Owned(text)
 }
 
+/// The bytes that [`decode`] has made a text of.
+pub(crate) fn encode(text: &str) -> Cow<'_, [u8]> {
+    if !text.contains(looks_stray) {
+        return text.as_bytes().into();
+    }
+    let mut bytes = Vec::new();
+    for letter in text.chars() {
+        if looks_stray(letter) {
+            bytes.push((u32::from(letter) - STRAY_BYTES) as u8);
+        } else {
+            bytes.extend(letter.encode_utf8(&mut [0; 4]).bytes());
+        }
+    }
+    bytes.into()
+}
+
 fn stray(byte: u8) -> Option<char> {
     char::from_u32(STRAY_BYTES + u32::from(byte))
 }

@@ -155,9 +155,9 @@ pub(crate) use scripts::{
 };
 pub(crate) use scripts::{FUNCTION_VIA, ITEMS_OF_CALLS, Originals, has_script, via_node};
 pub(crate) use search::{
-    FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext, Question,
+    FT_CURSOR, FT_SEARCH, Inquiry, LATER as SEARCH_LATER, Next as SearchNext, Question,
     REPLACED as SEARCH_REPLACED, Reach, SEARCH_STEPS_AN_ITEM, StepLimit, is_slow_step,
-    level_of_definition, refusal_of_definition,
+    level_of_definition, paging_in, put_table, refusal_of_definition,
 };
 pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};

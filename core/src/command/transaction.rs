@@ -28,7 +28,6 @@ use crate::command::reading_transaction;
 use crate::command::restore::{RESTORE, RESTORE_0_8, RESTORE_MODULE, is_of_module};
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
-use crate::command::search::FT_SEARCH;
 use crate::command::spec::access::RO;
 use crate::command::spec::category::TRANSACTION;
 use crate::command::spec::flag::{
@@ -505,7 +504,7 @@ pub fn may_join(spec: &Spec) -> bool {
 /// The same for commands that are part of a transaction only from the level of release 0.8 on. A
 /// query takes it to the coordinator.
 pub fn may_join_from_0_8(spec: &Spec) -> bool {
-    spec.uses_texts() || spec.id == FT_SEARCH
+    spec.uses_texts() || spec.is_query()
 }
 
 /// EXEC: all commands, or none if a watched key has changed. Nothing comes between them.

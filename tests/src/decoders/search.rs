@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use driftless_json::Steps;
 use driftless_search::{
-    Definition, Document, Error, Moment, Query, Ranking, Records, Request, Statistics,
+    Aggregation, Definition, Document, Error, Moment, Partial, Query, Ranking, Records, Request,
+    Statistics,
 };
 
 /// Low enough for thousands of runs a second.
@@ -14,9 +15,9 @@ const STEPS: u64 = 1 << 21;
 
 type Index<'a> = driftless_search::Index<Set, Value<'a>>;
 
-/// Four lines: a definition, a query, its options, and a document. One index must answer as two do
-/// that share its documents, and removals must leave nothing behind. The options may also
-/// be the arguments of FT.ALTER.
+/// Four lines: a definition, a query, its options or its pipeline, and a document. One index must
+/// answer as two do that share its documents, and removals must leave nothing behind.
+/// The options may also be the arguments of FT.ALTER.
 pub fn search(bytes: &[u8]) {
     let mut lines = bytes.splitn(4, |byte| *byte == b'\n');
     let [definition, query, options, document] = [(); 4].map(|()| lines.next().unwrap_or_default());
@@ -42,6 +43,14 @@ pub fn search(bytes: &[u8]) {
         let answers = [answer(&request, std::slice::from_ref(&whole)), answer(&request, &parts)];
         if !answers.contains(&Err(Error::Pause)) {
             assert_eq!(answers[0], answers[1], "the division of documents decides nothing");
+        }
+    }
+    if let Ok(aggregation) = Aggregation::parse(&[vec![query], words(options)].concat()) {
+        let tables = [std::slice::from_ref(&whole), &parts].map(|it| rows(&aggregation, it));
+        // Of two errors, either may come first.
+        if !tables.contains(&Err(Error::Pause)) {
+            let [one, other] = tables.map(Result::ok);
+            assert_eq!(one, other, "the division of documents decides nothing");
         }
     }
     for (key, _) in documents {
@@ -77,6 +86,54 @@ fn answer(request: &Request<'_>, indexes: &[Index<'_>]) -> Result<String, Error>
         }
     }
     Ok(format!("{ranking:?} {contents:?}"))
+}
+
+/// The result of a pipeline, as a text.
+fn rows(aggregation: &Aggregation<'_>, indexes: &[Index<'_>]) -> Result<String, Error> {
+    let steps = &mut Steps::new(STEPS);
+    let query = Query::parse(&aggregation.request, indexes[0].definition(), steps)?;
+    let mut statistics = Statistics::default();
+    for index in indexes {
+        statistics.add(&index.reader(Moment::new(0, 0), steps)?.statistics(&query)?);
+    }
+    let mut parts = Vec::new();
+    for index in indexes {
+        let mut reader = index.reader(Moment::new(0, 0), steps)?;
+        parts.push(reader.aggregate(aggregation, &query, &statistics)?.encode());
+    }
+    let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
+    let partials = Partial::decode_all(&parts, steps);
+    assert!(!matches!(partials, Err(Error::Invalid(_))), "{partials:?}");
+    Ok(format!("{:?}", aggregation.finish(partials?, steps)?))
+}
+
+/// The bytes of a partial result, as another node might send them for each of some pipelines.
+pub fn partial_rows(bytes: &[u8]) {
+    for pipeline in PIPELINES {
+        let (query, options) = pipeline.split_once('\n').expect("it has two lines");
+        let arguments = [vec![query.as_bytes()], words(options.as_bytes())].concat();
+        let aggregation = Aggregation::parse(&arguments).expect("it is sound");
+        let steps = &mut Steps::new(STEPS);
+        if let Ok(partials) = Partial::decode_all(&[bytes, bytes], steps) {
+            _ = aggregation.finish(partials, steps);
+        }
+    }
+}
+
+pub(super) fn partial_samples() -> Vec<Vec<u8>> {
+    let definition = Definition::parse(&words(ON_HASHES.as_bytes())).expect("it is sound");
+    let mut index = Index::new(Arc::new(definition), Set::default());
+    index.update(b"1", Some(Value::of(HASH.as_bytes())));
+    let sample = |pipeline: &str| {
+        let (query, options) = pipeline.split_once('\n').expect("it has two lines");
+        let arguments = [vec![query.as_bytes()], words(options.as_bytes())].concat();
+        let aggregation = Aggregation::parse(&arguments)?;
+        let steps = &mut Steps::new(STEPS);
+        let query = Query::parse(&aggregation.request, index.definition(), steps)?;
+        let mut reader = index.reader(Moment::new(0, 0), steps)?;
+        Ok(reader.aggregate(&aggregation, &query, &Statistics::default())?.encode())
+    };
+    PIPELINES.map(|it| sample(it).unwrap_or_else(|why: Error| panic!("{it}: {why}"))).into()
 }
 
 fn words(line: &[u8]) -> Vec<&[u8]> {
@@ -158,13 +215,21 @@ impl Document for Value<'_> {
     }
 }
 
+const ON_HASHES: &str = "PREFIX 1 k STOPWORDS 1 the SCHEMA f TEXT WEIGHT 2 SORTABLE t TAG SEPARATOR ; \
+    INDEXMISSING n NUMERIC g GEO v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC COSINE";
+const PIPELINES: [&str; 5] = [
+    "*\nLOAD 3 f AS g APPLY split(@t,';') AS p GROUPBY 2 @p @g REDUCE STDDEV 1 n REDUCE TOLIST 1 t \
+     REDUCE QUANTILE 2 n 0.5 REDUCE FIRST_VALUE 4 f BY n DESC REDUCE RANDOM_SAMPLE 2 p 2",
+    "dog\nADDSCORES LOAD * FILTER !exists(@n)||(@__score>=0&&@t!='x') SORTBY 2 @f DESC MAX 1",
+    "*\nAPPLY format('%s%%',substr(upper(@f),1,-2)) LIMIT 0 5 APPLY (2^3)%5-1e-3/log(7) AS x",
+    "*\nAPPLY parsetime(timefmt(day(1e9)),'%FT%T') AS x GROUPBY 0 REDUCE AVG 1 x WITHCURSOR COUNT 2",
+    "*=>[KNN 1 @v $p AS d]\nAPPLY geodistance('1,2',@d,3) AS x PARAMS 2 p dcba DIALECT 2",
+];
 const HASH: &str = "f\tWalking the dog, e\\-mail é\tt\tred;dark blue\tn\t2\tv\tabcd\tg\t1,2";
 const JSON_DOCUMENT: &str =
     r#"{"f":["dog walks","é"],"t":["red",true],"n":[2,30],"v":[1,2.5],"g":"1 2"}"#;
 
 pub(super) fn samples() -> Vec<Vec<u8>> {
-    let on_hashes = "PREFIX 1 k STOPWORDS 1 the SCHEMA f TEXT WEIGHT 2 SORTABLE t TAG SEPARATOR ; \
-        INDEXMISSING n NUMERIC g GEO v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC COSINE";
     let on_json = "ON JSON SCHEMA $.f AS f TEXT INDEXEMPTY $..t[*] AS t TAG INDEXMISSING \
         $.n AS n NUMERIC $.g AS g GEO $.v AS v VECTOR HNSW 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2";
     let queries = [
@@ -178,7 +243,7 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
         "*\nSCHEMA ADD g AS sortable GEO SORTABLE",
     ];
     let both = |query| {
-        [format!("{on_hashes}\n{query}\n{HASH}"), format!("{on_json}\n{query}\n{JSON_DOCUMENT}")]
+        [format!("{ON_HASHES}\n{query}\n{HASH}"), format!("{on_json}\n{query}\n{JSON_DOCUMENT}")]
     };
-    queries.into_iter().flat_map(both).map(String::into_bytes).collect()
+    queries.into_iter().chain(PIPELINES).flat_map(both).map(String::into_bytes).collect()
 }

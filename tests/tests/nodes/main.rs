@@ -7,6 +7,7 @@
 mod answers;
 mod as_written;
 // macOS cannot cap the memory of a process.
+mod aggregates;
 #[cfg(target_os = "linux")]
 mod bounds;
 mod by_hand;

@@ -13,7 +13,7 @@ use redis::{Cmd, Commands as _, Connection, FromRedisValue, cmd};
 
 use crate::restore::{client, expect, run};
 
-fn command(line: &str) -> Cmd {
+pub(crate) fn command(line: &str) -> Cmd {
     let mut command = Cmd::new();
     command.arg(line.split(' ').collect::<Vec<_>>());
     command

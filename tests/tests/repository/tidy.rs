@@ -423,6 +423,9 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
         "group",
         "partition or replica",
         &[
+            "core/search/src/aggregate/",
+            "core/search/src/index/rows.rs",
+            "core/search/tests/search/aggregates.rs",
             "core/src/command/",
             "core/src/rdb/",
             "core/src/replica/blocking/idle.rs",
@@ -435,6 +438,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "node/src/backup/stream_parts.rs",
             "sim/src/check/answers/as_modelled/stored.rs",
             "sim/src/check/model/notifications.rs",
+            "sim/src/check/model/search/pipeline.rs",
             "sim/src/check/answers/delivered.rs",
             "sim/src/check/model/database/",
             "sim/src/generate/",

@@ -166,6 +166,11 @@ fn definitions_and_queries() {
 }
 
 #[test]
+fn rows_of_other_partitions() {
+    check("partial_rows");
+}
+
+#[test]
 fn json_in_scripts() {
     check("cjson");
 }

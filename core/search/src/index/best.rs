@@ -83,7 +83,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     }
 
     /// The documents that match the filter, in order.
-    fn filtered(&mut self, query: &Query<'_>) -> Result<Vec<Id>, Error> {
+    pub(super) fn filtered(&mut self, query: &Query<'_>) -> Result<Vec<Id>, Error> {
         let mut ids = self.matches(&query.filter, &query.probes, None)?;
         sets::subtract(&mut ids, &self.expired);
         Ok(ids)
@@ -143,7 +143,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     }
 
     /// The score of each of some documents, which are in order.
-    fn scores(
+    pub(super) fn scores(
         &mut self,
         query: &Query<'_>,
         statistics: &Statistics,

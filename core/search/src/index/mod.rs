@@ -6,6 +6,7 @@
 //! * `record`: the layout of the sorted records. `paged` and `vectors`: the other storage.
 //! * `update`: the change of one document. `gathering`: the records of its values.
 //! * `reader`: one query at one moment. `matching`, `best` and `contents`: its three parts.
+//! * `rows`: its matches as the rows of an aggregation.
 //! * `size`: the statistics of FT.INFO.
 
 mod best;
@@ -16,6 +17,7 @@ mod matching;
 mod paged;
 mod reader;
 mod record;
+mod rows;
 mod sets;
 mod size;
 mod update;
@@ -28,6 +30,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 pub use contents::Content;
+pub(crate) use reader::spend;
 pub use reader::{Counts, Failure, Moment, Reader};
 pub(crate) use record::ordered;
 pub use size::{FieldFailures, Size};

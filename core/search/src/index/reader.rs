@@ -99,6 +99,11 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         self.counts
     }
 
+    /// The count of its steps, for further work on what it has found.
+    pub fn steps(&mut self) -> &mut Steps {
+        self.steps
+    }
+
     /// The version of a document that queries can find.
     pub fn version_of(&mut self, key: &[u8]) -> Result<Option<u64>, Error> {
         self.spend(SEEK_STEPS)?;
@@ -143,10 +148,16 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
 
     /// Counts steps, before the work is done.
     pub(super) fn spend(&mut self, steps: usize) -> Result<(), Error> {
-        self.steps.spend(steps)?;
-        if self.steps.taken() > STEPS_MAX {
-            return Err(invalid!("The query takes too long: narrow it, or use more partitions"));
-        }
-        Ok(())
+        spend(self.steps, steps)
     }
+}
+
+/// Counts steps of a query, before the work is done.
+#[inline]
+pub(crate) fn spend(steps: &mut Steps, count: usize) -> Result<(), Error> {
+    steps.spend(count)?;
+    if steps.taken() > STEPS_MAX {
+        return Err(invalid!("The query takes too long: narrow it, or use more partitions"));
+    }
+    Ok(())
 }

@@ -42,6 +42,12 @@ pub(crate) fn ordered(number: f64) -> u64 {
     if bits >> 63 == 1 { !bits } else { bits | 1 << 63 }
 }
 
+/// The number whose [ordered] bits an entry keeps.
+pub(super) fn number_of(kept: &[u8]) -> f64 {
+    let bits = u64::from_be_bytes(kept.try_into().expect("a number has 8 bytes"));
+    f64::from_bits(if bits >> 63 == 1 { bits ^ 1 << 63 } else { !bits })
+}
+
 /// The records of a document that do not depend on its values.
 pub(super) fn of_entry<D: Document>(id: Id, entry: &Entry<D>) -> Vec<Vec<u8>> {
     let over_limit = entry.is_over_limit.then(|| name(OVER_LIMIT, &entry.key));

@@ -1,5 +1,6 @@
 //! Tables of definitions and queries, and comparisons with simpler implementations.
 
+mod aggregates;
 mod alterations;
 mod damage;
 mod distances;

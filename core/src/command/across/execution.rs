@@ -21,7 +21,6 @@ use crate::command::scope::Scope;
 use crate::command::scripts::{
     Interpreter, Micros, Publication, ReturnedMessages, ScriptAcross, ScriptReport, Yield,
 };
-use crate::command::search::FT_SEARCH;
 use crate::command::transaction::{MALFORMED, Queued, Transaction, submitted_under};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
@@ -151,7 +150,7 @@ impl Execution {
             new.is_dependent |= spec.has_envelope() || keys.len() > before + 1 && !is_split;
             new.has_script |= spec.runs_script();
             new.has_write |= command.writes();
-            new.has_query |= spec.id == FT_SEARCH;
+            new.has_query |= spec.is_query();
             if !spec.runs_script() && !names_its_keys(spec, args) {
                 new.reached.extend(command.reach(partitioning));
             }
@@ -277,7 +276,7 @@ impl Execution {
             };
             // Its engine tries again while an index is being built.
             if let Some(Pending::Ready(reply)) = &self.attempt.replies[place]
-                && self.commands[place].spec.id == FT_SEARCH
+                && self.commands[place].spec.is_query()
                 && reply.starts_with(b"-TRYAGAIN")
             {
                 *self = Self { refusal: Some(reply.clone()), ..Self::default() };

@@ -42,7 +42,6 @@ pub(crate) use read::{Pass, ReadAcross};
 pub(crate) use rounds::Site;
 
 use crate::command::operation::names_its_keys;
-use crate::command::search::FT_SEARCH;
 use crate::command::spec::Spec;
 use crate::resp::Args;
 
@@ -56,6 +55,6 @@ pub(crate) const UNAVAILABLE: &str =
 /// Whether a command may use keys of several partitions.
 pub(crate) fn may_cross(spec: &Spec, args: &Args<'_>) -> bool {
     let is_known = !spec.keys.is_empty() || all_keys::includes(spec) || spec.changes_indexes();
-    let is_known = is_known || spec.uses_texts() || spec.id == FT_SEARCH;
+    let is_known = is_known || spec.uses_texts() || spec.is_query();
     spec.runs_script() || names_its_keys(spec, args) || is_known
 }

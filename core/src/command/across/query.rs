@@ -1,4 +1,4 @@
-//! FT.SEARCH under locks. The coordinator runs the rounds of its inquiry, and participants run the
+//! A query under locks. The coordinator runs the rounds of its inquiry, and participants run the
 //! steps on their frozen indexes. So it sees the same moment as the other reads of its transaction.
 
 use alloc::vec::Vec;

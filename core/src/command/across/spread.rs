@@ -15,7 +15,7 @@ use crate::command::cursor::Cursor;
 use crate::command::long::keys_of;
 use crate::command::operation::check;
 use crate::command::scope::{Merge, Scope};
-use crate::command::search::{FT_SEARCH, Inquiry};
+use crate::command::search::Inquiry;
 use crate::command::sort::patterns;
 use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
@@ -39,7 +39,7 @@ pub(super) struct Probe {
     is_deriving: bool,
     /// The names that the patterns of SORT form.
     formed: Option<Bytes>,
-    /// The progress of FT.SEARCH.
+    /// The progress of a query.
     pub(super) inquiry: Option<Box<Inquiry>>,
 }
 
@@ -78,7 +78,7 @@ struct Spread<'a> {
 /// Adds the calls of a command. `None`: it needs the results of its `probe` to go on.
 pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
     let spec = command.spec;
-    if spec.id == FT_SEARCH {
+    if spec.is_query() {
         return query::spread(command, probe, rounds);
     }
     let mut buffer = ArgsBuffer::default();

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use crate::command::connection::{Caller, Connection, selected};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
-use crate::command::search::FT_SEARCH;
 use crate::command::spec::Spec;
 use crate::command::spec::category::TRANSACTION;
 use crate::command::spec::flag::{ALLOW_BUSY, FAST, LOADING, NOSCRIPT, STALE, WRITE};
@@ -19,7 +18,8 @@ const MOST_COMMANDS: usize = 65_535;
 const TOO_MANY: &str = "ERR a transaction has at most 65535 commands";
 
 /// An index follows a transaction only after its commit.
-const QUERY_BESIDE_WRITE: &str = "ERR FT.SEARCH is not allowed in a transaction that writes";
+const QUERY_BESIDE_WRITE: &str =
+    "ERR A query of an index is not allowed in a transaction that writes";
 
 /// Bytes of a transaction, at most.
 pub const MOST_BYTES: usize = 64 << 20;
@@ -43,7 +43,7 @@ pub struct Transaction {
     needs_entry: bool,
     /// Whether one of its commands runs a script, or needs a partition without naming a key.
     pub has_script: bool,
-    /// Whether one of its commands is FT.SEARCH.
+    /// Whether one of its commands is a query.
     pub(crate) has_query: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
@@ -127,7 +127,7 @@ impl Transaction {
         }
         let has_script = self.has_script || spec.runs_script();
         let writes = self.needs_entry || has_script || matches!(spec.run, Run::Write(_));
-        self.has_query |= spec.id == FT_SEARCH;
+        self.has_query |= spec.is_query();
         if self.has_query && writes {
             return Err(QUERY_BESIDE_WRITE);
         }

@@ -24,6 +24,7 @@ const CONTENTS: u8 = 5;
 const CHANGED: u8 = 6;
 const KEYS: u8 = 7;
 const EXISTS: u8 = 8;
+const PARTIAL: u8 = 9;
 
 #[derive(Debug)]
 pub(super) enum Finding<'a> {
@@ -41,6 +42,8 @@ pub(super) enum Finding<'a> {
     /// A hit of the plan has another version by now.
     Changed,
     Keys(Vec<&'a [u8]>),
+    /// An encoded [`driftless_search::Partial`].
+    Partial(&'a [u8]),
 }
 
 /// An index that answers no query yet. The one that is furthest behind is the least.
@@ -132,6 +135,10 @@ impl<'a> Finding<'a> {
                 put_u8(out, HITS);
                 put_ranking(ranking, out);
             }
+            Self::Partial(bytes) => {
+                put_u8(out, PARTIAL);
+                out.extend_from_slice(bytes);
+            }
             Self::Contents => put_u8(out, CONTENTS),
             Self::Changed => put_u8(out, CHANGED),
             Self::Keys(keys) => {
@@ -154,6 +161,7 @@ impl<'a> Finding<'a> {
             PAGE => Self::Page,
             STATISTICS => Self::Statistics(take_statistics(reader)?),
             HITS => Self::Hits(take_ranking(reader)?),
+            PARTIAL => Self::Partial(reader.rest()),
             CONTENTS => Self::Contents,
             CHANGED => Self::Changed,
             KEYS => Self::Keys(each_short(reader)),

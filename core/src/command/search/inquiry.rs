@@ -5,6 +5,9 @@
 //! of these has changed meanwhile, it ranks again, and gets their contents with the hits. If the
 //! page has other keys by then, it ranks a last time, and gets the contents of all hits.
 //!
+//! An aggregation collects statistics in the same way, and then the groups or rows of each
+//! partition. If their merge takes too long for a turn, it becomes a step of the first partition.
+//!
 //! A user who may not read all keys first asks what the index covers. So no work is done for a
 //! query that is denied, and no error tells of its keys.
 //!
@@ -18,17 +21,21 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use driftless_search::{Hit, Ranking, Request, Statistics};
+use driftless_json::Steps;
+use driftless_search::{Error, Hit, Ranking, Request, Statistics};
 
 use crate::bytes::Malformed;
 use crate::command::search::finding::{Building, Finding, Report};
 use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
+use crate::command::search::rows::{Form, put_merged};
 use crate::command::search::slow::{Deferred, LATER, StepLimit};
 use crate::command::search::subject::{Reach, Subject};
 use crate::command::search::{ADD_ALIAS, ALTER, DROP_ALIAS, MOVE_ALIAS};
-use crate::command::search::{DROP, FT_SEARCH, INFO, LIST, SEARCH_STEP, define, put_error};
+use crate::command::search::{
+    AGGREGATE, DROP, INFO, LIST, SEARCH_STEP, TAGVALS, define, put_error,
+};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::texts;
@@ -40,7 +47,9 @@ use crate::store::INDEXED_KEYSPACE;
 const UNLINK: CommandId = CommandId::named("unlink");
 /// The keys that DD deletes in a round, in all partitions together.
 const DELETED_AT_ONCE: usize = 1_024;
-const TOO_MANY_WORDS: &str = "ERR FT.SEARCH has too many arguments";
+const TOO_MANY_WORDS: &str = "ERR A query has too many arguments";
+/// The steps of a merge in a turn, if the limits are not known: about a millisecond.
+const MERGE_STEPS: u64 = 1 << 20;
 
 /// One command on an index.
 #[derive(Debug)]
@@ -55,6 +64,8 @@ pub(crate) struct Inquiry {
     /// That of the definition in the rounds so far.
     fingerprint: Option<u64>,
     deferred: Deferred,
+    /// The steps that the merge of an aggregation may take here.
+    merge_steps: u64,
 }
 
 /// What the next round asks.
@@ -73,6 +84,9 @@ enum Stage {
         total: u64,
         page: Vec<Ranked>,
     },
+    Aggregate(Form, Option<Statistics>),
+    /// The parts of all partitions.
+    Merge(Form, Vec<Vec<u8>>),
     /// For DD: the next keys of each partition, from a name on.
     Collect(BTreeMap<PartitionId, Vec<u8>>),
     /// For DD: deletes those keys.
@@ -139,6 +153,12 @@ impl Inquiry {
             _ if args.len() > Request::WORDS_MAX => {
                 return Err(reply_of(proto, |it| it.error(TOO_MANY_WORDS)));
             }
+            AGGREGATE | TAGVALS => {
+                let form = if spec.id == TAGVALS { Form::Tags } else { Form::Rows };
+                let checked = form.parse(args.iter().skip(2));
+                checked.map_err(|error| reply_of(proto, |it| put_error(&error, it)))?;
+                Stage::Aggregate(form, None)
+            }
             _ => match request_in(args) {
                 Ok(_) => Stage::Rank { statistics: None, shown: Shown::None },
                 Err(error) => return Err(reply_of(proto, |it| put_error(&error, it))),
@@ -153,6 +173,7 @@ impl Inquiry {
             subject: Subject::of(spec.id),
             fingerprint: None,
             deferred: Deferred::default(),
+            merge_steps: MERGE_STEPS,
         })
     }
 
@@ -164,11 +185,16 @@ impl Inquiry {
         }
     }
 
+    /// Sets the steps that the merge of an aggregation may take in a turn.
+    pub(crate) fn merge_within(&mut self, steps: u64) {
+        self.merge_steps = steps;
+    }
+
     /// The reply to a command if there is no such index.
     pub(crate) fn without_index(id: CommandId, args: &Args<'_>, proto: Proto) -> Vec<u8> {
         reply_of(proto, |reply| match id {
             LIST => reply.array(0),
-            DROP => reply.error(define::NONE_TO_DROP),
+            DROP | TAGVALS => reply.error(define::NONE_TO_DROP),
             INFO | ALTER => reply.error(define::NO_INDEX),
             ADD_ALIAS | MOVE_ALIAS => reply.error(define::NONE_TO_NAME),
             DROP_ALIAS => reply.error(define::NO_ALIAS),
@@ -191,9 +217,10 @@ impl Inquiry {
         matches!(self.stage, Stage::Collect(_) | Stage::Delete(_))
     }
 
-    /// Whether its next round ranks the hits of several partitions, which have to show one moment.
+    /// Whether its next round finds the matches of several partitions, which must show one moment.
     pub(crate) fn is_ranking(&self) -> bool {
-        matches!(self.stage, Stage::Rank { .. }) && self.partitioning.partitions() > 1
+        matches!(self.stage, Stage::Rank { .. } | Stage::Aggregate(..))
+            && self.partitioning.partitions() > 1
     }
 
     /// Whether some partitions have answered the present round already.
@@ -206,9 +233,10 @@ impl Inquiry {
         self.deferred = Deferred::default();
     }
 
-    /// Whether the reply of a partition is a ranking.
+    /// Whether the reply of a partition is a ranking, or its part of an aggregation.
     pub(crate) fn has_hits(reply: &[u8]) -> bool {
-        matches!(Report::decode(reply), Ok(Some(Report { finding: Finding::Hits(_), .. })))
+        let finding = Report::decode(reply).ok().flatten().map(|report| report.finding);
+        matches!(finding, Some(Finding::Hits(_) | Finding::Partial(_)))
     }
 
     /// Whether its next round deletes keys.
@@ -220,7 +248,12 @@ impl Inquiry {
         let of_key = |key: &Vec<u8>| size_of::<Ranked>() + key.len();
         let of_stage = match &self.stage {
             Stage::Rank { shown: Shown::Keys(keys), .. } => keys.iter().map(of_key).sum(),
-            Stage::List | Stage::Identify(_) | Stage::Describe | Stage::Rank { .. } => 0,
+            Stage::List
+            | Stage::Identify(_)
+            | Stage::Describe
+            | Stage::Rank { .. }
+            | Stage::Aggregate(..) => 0,
+            Stage::Merge(_, parts) => parts.iter().map(Vec::len).sum(),
             Stage::Fetch { page, .. } => page.iter().map(|hit| of_key(&hit.key)).sum(),
             Stage::Collect(from) => from.values().map(of_key).sum(),
             Stage::Delete(keys) => keys.values().flatten().map(of_key).sum(),
@@ -240,7 +273,7 @@ impl Inquiry {
             let plan = plan.encode();
             let index = self.subject.asked(args);
             let head = [SEARCH_STEP.name.as_bytes(), &limit, &plan, index];
-            let query = args.iter().skip(2).filter(|_| self.id == FT_SEARCH);
+            let query = args.iter().skip(2).filter(|_| self.id.spec().is_query());
             Question::new(partition, &SEARCH_STEP, head.into_iter().chain(query))
         };
         let first = self.partitioning.first();
@@ -260,6 +293,15 @@ impl Inquiry {
             Stage::Fetch { page, .. } => {
                 let homes = self.by_home(page).into_iter();
                 homes.map(|(id, hits)| step(id, &Plan::Fetch(hits))).collect()
+            }
+            Stage::Aggregate(form, statistics) => each(Plan::Aggregate {
+                form: *form,
+                is_alone: self.partitioning.partitions() == 1,
+                statistics: statistics.clone(),
+            }),
+            Stage::Merge(form, parts) => {
+                let parts = parts.iter().map(Vec::as_slice).collect();
+                vec![step(first, &Plan::Merge { form: *form, parts })]
             }
             Stage::Collect(from) => {
                 let count = DELETED_AT_ONCE.div_ceil(from.len()) as u32;
@@ -325,6 +367,8 @@ impl Inquiry {
             | Stage::Describe
             | Stage::Rank { .. }
             | Stage::Fetch { .. }
+            | Stage::Aggregate(..)
+            | Stage::Merge(..)
             | Stage::Collect(_) => {}
         }
         let decoded = replies.iter().map(|reply| Report::decode(reply));
@@ -386,6 +430,7 @@ impl Inquiry {
                 }
                 self.end_fetch(reports, total, &page, &request()?)
             }
+            Stage::Aggregate(form, _) | Stage::Merge(form, _) => self.merge(reports, form, args),
             Stage::Collect(from) => self.collect(reports, from.into_keys()),
             Stage::List | Stage::Delete(_) => unreachable!("their replies are no reports"),
         }
@@ -472,6 +517,43 @@ impl Inquiry {
         self.reply_with_page(&ranking, request, &contents)
     }
 
+    fn merge(
+        &mut self,
+        reports: Vec<Report<'_>>,
+        form: Form,
+        args: &Args<'_>,
+    ) -> Result<Next, Malformed> {
+        let mut collected: Option<Statistics> = None;
+        let mut partials = Vec::new();
+        for Report { finding, parts, .. } in reports {
+            match finding {
+                Finding::Page => return Ok(Next::Reply(parts.encoded().to_vec())),
+                Finding::Statistics(own) => collected.get_or_insert_default().add(&own),
+                Finding::Partial(own) => partials.push(own),
+                _ => return Err(Malformed),
+            }
+        }
+        if collected.is_some() {
+            self.stage = Stage::Aggregate(form, collected);
+            return Ok(Next::Round);
+        }
+        let aggregation = form.parse(args.iter().skip(2)).map_err(|_| Malformed)?;
+        let steps = &mut Steps::new(self.merge_steps);
+        let mut outcome = Ok(());
+        let reply = self.reply_with(|reply| {
+            outcome = put_merged(&aggregation, &partials, steps, reply);
+            Ok(())
+        });
+        match outcome {
+            Ok(()) => reply,
+            Err(Error::Pause) => {
+                self.stage = Stage::Merge(form, partials.into_iter().map(<[u8]>::to_vec).collect());
+                Ok(Next::Round)
+            }
+            Err(error) => Ok(Next::Reply(reply_of(self.proto, |reply| put_error(&error, reply)))),
+        }
+    }
+
     fn collect(
         &mut self,
         reports: Vec<Report<'_>>,
@@ -539,7 +621,7 @@ impl Question {
     }
 }
 
-fn request_in<'a>(args: &Args<'a>) -> Result<Request<'a>, driftless_search::Error> {
+fn request_in<'a>(args: &Args<'a>) -> Result<Request<'a>, Error> {
     Request::parse(&args.iter().skip(2).collect::<Vec<_>>())
 }
 

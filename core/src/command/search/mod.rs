@@ -5,7 +5,7 @@
 //! * `subject`: the index that an inquiry is about, behind any alias.
 //! * `step`: what a partition does in a round. `plan` and `finding`: its question and its answer.
 //! * `slow`: the rounds that need more than their limit of steps.
-//! * `page` and `info`: the replies of FT.SEARCH and FT.INFO.
+//! * `page` and `info`: the replies of FT.SEARCH and FT.INFO. `rows`: those of aggregations.
 
 mod define;
 mod finding;
@@ -13,6 +13,7 @@ mod info;
 mod inquiry;
 mod page;
 mod plan;
+mod rows;
 mod slow;
 mod step;
 mod subject;
@@ -20,6 +21,7 @@ mod subject;
 use alloc::vec::Vec;
 
 pub(crate) use inquiry::{Inquiry, Next, Question};
+pub(crate) use rows::{paging_in, put_table};
 pub(crate) use slow::{LATER, StepLimit};
 pub(crate) use step::{SEARCH_STEP, index_of_step, is_slow_step};
 pub(crate) use subject::Reach;
@@ -44,6 +46,9 @@ const CREATE: CommandId = CommandId::named("ft.create");
 const DROP: CommandId = CommandId::named("ft.dropindex");
 const INFO: CommandId = CommandId::named("ft.info");
 const LIST: CommandId = CommandId::named("ft._list");
+const AGGREGATE: CommandId = CommandId::named("ft.aggregate");
+const TAGVALS: CommandId = CommandId::named("ft.tagvals");
+pub(crate) const FT_CURSOR: CommandId = CommandId::named("ft.cursor");
 pub(crate) const FT_SEARCH: CommandId = CommandId::named("ft.search");
 
 /// It lasts if a partition has lost the definition with its data. FT.CREATE adds it there.
@@ -53,6 +58,7 @@ pub(crate) const REPLACED: &str =
 const INDEX: Argument = Argument::string("index");
 const ALIAS: Argument = Argument::string("alias");
 const ALL_INDEXES: &str = "O(N) where N is the number of indexes.";
+const ALL_MATCHES: &str = "O(N) where N is the number of matches.";
 const EVERY_WRITE: Scope = Scope::EveryWrite(Merge::AllOk);
 
 /// The rows, by name.
@@ -61,6 +67,13 @@ pub(super) const ROWS: &[Spec] = &[
     query("ft._list", 1, "Returns the names of all search indexes.", ALL_INDEXES)
         .level(Level::FIRST)
         .merges(Merging::Nothing),
+    query("ft.aggregate", -3, "Groups, sorts and transforms the matches of a query.", ALL_MATCHES)
+        .level(Level::RELEASE_0_8)
+        .arguments(&[
+            INDEX,
+            Argument::string("query"),
+            Argument::string("stage").optional().multiple(),
+        ]),
     change("ft.aliasadd", 3, Run::Write(define::add_alias), DENYOOM)
         .docs(GROUP, SINCE, "Gives a search index another name.", ALL_INDEXES)
         .arguments(&[ALIAS, INDEX]),
@@ -97,6 +110,21 @@ pub(super) const ROWS: &[Spec] = &[
             ),
             Argument::string("field").after("SCHEMA").multiple(),
         ]),
+    // It lacks READONLY, because clients repeat such commands, and would then miss a page.
+    row("ft.cursor", -4, Run::Read(refuse_whole), 0)
+        .scope(Scope::EveryRead(Merge::Concat))
+        .categories(category::READ)
+        .docs(GROUP, SINCE, "Reads or deletes a cursor.", "O(N) where N is the number of rows.")
+        .level(Level::RELEASE_0_8)
+        .arguments(&[
+            Argument::one_of(
+                "action",
+                &[Argument::word("read", "READ"), Argument::word("del", "DEL")],
+            ),
+            INDEX,
+            Argument::integer("cursor"),
+            COUNT.after("COUNT").optional(),
+        ]),
     row("ft.dropindex", -2, Run::Write(define::drop_index), WRITE | NO_MULTI)
         .scope(EVERY_WRITE)
         .docs(
@@ -108,13 +136,7 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[INDEX, Argument::word("delete-docs", "DD").optional()]),
     query("ft.info", 2, "Returns the definition, size and progress of a search index.", "O(1)")
         .arguments(&[INDEX]),
-    query(
-        "ft.search",
-        -3,
-        "Returns the keys that match a query.",
-        "O(N) where N is the number of matches.",
-    )
-    .arguments(&[
+    query("ft.search", -3, "Returns the keys that match a query.", ALL_MATCHES).arguments(&[
         INDEX,
         Argument::string("query"),
         Argument::word("nocontent", "NOCONTENT").optional(),
@@ -126,6 +148,10 @@ pub(super) const ROWS: &[Spec] = &[
         listed("params", "PARAMS", &[COUNT, PARAMETER]),
         Argument::integer("dialect").after("DIALECT").optional(),
     ]),
+    // In a transaction, it has an envelope as one more argument.
+    query("ft.tagvals", -3, "Returns all tags of a field.", "O(N) where N is the number of tags.")
+        .level(Level::RELEASE_0_8)
+        .arguments(&[INDEX, Argument::string("field")]),
 ];
 
 const GROUP: &str = "search";
@@ -145,7 +171,12 @@ impl Spec {
 
     /// Whether an engine adds an envelope to it in a transaction.
     pub(crate) fn has_envelope(&self) -> bool {
-        self.runs_script() || self.id == FT_SEARCH
+        self.runs_script() || self.is_query()
+    }
+
+    /// Whether it finds documents, at one moment in all partitions.
+    pub(crate) fn is_query(&self) -> bool {
+        matches!(self.id, FT_SEARCH | AGGREGATE | TAGVALS)
     }
 
     /// Whether it is FT.DROPINDEX.

@@ -1,4 +1,4 @@
-//! The reply of FT.SEARCH.
+//! The reply of FT.SEARCH, and the frame that it shares with that of FT.AGGREGATE.
 
 use alloc::string::ToString as _;
 
@@ -20,42 +20,58 @@ pub(super) fn put_page<E>(
         }
     };
     let parts = 1 + usize::from(request.has_scores) + usize::from(request.has_contents);
-    if has_maps {
-        reply.map(5);
-        reply.simple("attributes");
+    put_frame(page.total, [page.hits.len(), parts], reply, |reply| {
+        for hit in &page.hits {
+            if has_maps {
+                reply.map(parts + 1);
+            }
+            name("id", reply);
+            reply.bulk(hit.key);
+            if request.has_scores {
+                name("score", reply);
+                reply.double(&hit.score.to_string());
+            }
+            if request.has_contents {
+                name("extra_attributes", reply);
+                put_contents(hit.key, reply)?;
+            }
+            put_result_end(reply);
+        }
+        Ok(())
+    })
+}
+
+/// Writes what surrounds some `results`. In RESP2, each has `parts` elements.
+pub(super) fn put_frame<R>(
+    total: u64,
+    [results, parts]: [usize; 2],
+    reply: &mut Reply<'_>,
+    put_results: impl FnOnce(&mut Reply<'_>) -> R,
+) -> R {
+    if reply.proto() == Proto::Resp2 {
+        reply.array(1 + parts * results);
+        reply.count(total);
+        return put_results(reply);
+    }
+    reply.map(5);
+    reply.simple("attributes");
+    reply.array(0);
+    reply.simple("total_results");
+    reply.count(total);
+    reply.simple("format");
+    reply.simple("STRING");
+    reply.simple("results");
+    reply.array(results);
+    let outcome = put_results(reply);
+    reply.simple("warning");
+    reply.array(0);
+    outcome
+}
+
+/// Writes the last pair of the map that a result is in RESP3.
+pub(super) fn put_result_end(reply: &mut Reply<'_>) {
+    if reply.proto() == Proto::Resp3 {
+        reply.simple("values");
         reply.array(0);
-        reply.simple("total_results");
-        reply.count(page.total);
-        reply.simple("format");
-        reply.simple("STRING");
-        reply.simple("results");
-        reply.array(page.hits.len());
-    } else {
-        reply.array(1 + parts * page.hits.len());
-        reply.count(page.total);
     }
-    for hit in &page.hits {
-        if has_maps {
-            reply.map(parts + 1);
-        }
-        name("id", reply);
-        reply.bulk(hit.key);
-        if request.has_scores {
-            name("score", reply);
-            reply.double(&hit.score.to_string());
-        }
-        if request.has_contents {
-            name("extra_attributes", reply);
-            put_contents(hit.key, reply)?;
-        }
-        if has_maps {
-            reply.simple("values");
-            reply.array(0);
-        }
-    }
-    if has_maps {
-        reply.simple("warning");
-        reply.array(0);
-    }
-    Ok(())
 }

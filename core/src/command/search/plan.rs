@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 
 use driftless_search::{Ranking, Statistics};
 
-use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32, put_u64};
+use crate::bytes::{Malformed, Reader, put_bytes, put_short, put_u8, put_u32, put_u64};
+use crate::command::search::rows::Form;
 
 const LIST: u8 = 0;
 const DESCRIBE: u8 = 1;
@@ -14,6 +15,8 @@ const RANK: u8 = 3;
 const FETCH: u8 = 4;
 const KEYS: u8 = 5;
 const IDENTIFY: u8 = 6;
+const AGGREGATE: u8 = 7;
+const MERGE: u8 = 8;
 
 /// The first argument of a step.
 #[derive(Debug)]
@@ -32,6 +35,10 @@ pub(super) enum Plan<'a> {
     Fetch(Vec<Wanted<'a>>),
     /// The first indexed keys from a name on.
     Keys { from: &'a [u8], count: u32 },
+    /// Its part of an aggregation, or the whole reply if it `is_alone`. Statistics are as for hits.
+    Aggregate { form: Form, is_alone: bool, statistics: Option<Statistics> },
+    /// The reply from the parts of all partitions, which takes too long for a turn.
+    Merge { form: Form, parts: Vec<&'a [u8]> },
 }
 
 /// The hits whose contents come with their ranking.
@@ -77,6 +84,18 @@ impl<'a> Plan<'a> {
                 put_u32(out, *count);
                 out.extend_from_slice(from);
             }
+            Self::Aggregate { form, is_alone, statistics } => {
+                out.extend([AGGREGATE, (*form == Form::Tags).into(), (*is_alone).into()]);
+                if let Some(statistics) = statistics {
+                    put_statistics(statistics, out);
+                }
+            }
+            Self::Merge { form, parts } => {
+                out.extend([MERGE, (*form == Form::Tags).into()]);
+                for part in parts {
+                    put_bytes(out, part);
+                }
+            }
         }
         bytes
     }
@@ -102,6 +121,19 @@ impl<'a> Plan<'a> {
                 Self::Fetch(hits)
             }
             KEYS => Self::Keys { count: reader.u32()?, from: reader.rest() },
+            AGGREGATE => Self::Aggregate {
+                form: take_form(&mut reader)?,
+                is_alone: reader.u8()? != 0,
+                statistics: (!reader.is_empty()).then(|| take_statistics(reader)).transpose()?,
+            },
+            MERGE => {
+                let form = take_form(&mut reader)?;
+                let mut parts = Vec::new();
+                while !reader.is_empty() {
+                    parts.push(reader.bytes()?);
+                }
+                Self::Merge { form, parts }
+            }
             _ => return Err(Malformed),
         })
     }
@@ -148,6 +180,10 @@ impl Shown {
             }
         })
     }
+}
+
+fn take_form(reader: &mut Reader<'_>) -> Result<Form, Malformed> {
+    Ok(if reader.u8()? == 0 { Form::Rows } else { Form::Tags })
 }
 
 pub(super) fn put_statistics(statistics: &Statistics, out: &mut Vec<u8>) {

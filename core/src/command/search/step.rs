@@ -3,23 +3,25 @@
 //! The replica runs it only while its indexes have all applied writes. A long one leaves with a
 //! clone of its index, and needs nothing else of the store.
 
+use alloc::vec;
 use alloc::vec::Vec;
 
 use driftless_json::Steps;
-use driftless_search::{Error, Moment, Query, Request, Statistics};
+use driftless_search::{Aggregation, Error, Moment, Query, Request, Statistics};
 
 use crate::command::run::{Done, Run, Stop, View};
 use crate::command::search::finding::{Building, Finding};
 use crate::command::search::info::Description;
 use crate::command::search::page::put_page;
 use crate::command::search::plan::{Plan, Shown, Wanted};
+use crate::command::search::rows::{Form, put_merged, put_result};
 use crate::command::search::subject::Outline;
 use crate::command::search::{FT_SEARCH, LATER, SEARCH_STEPS_AN_ITEM, StepLimit, put_error};
 use crate::command::spec::Spec;
 use crate::resp::{Args, Reply};
 use crate::store::{Document, IndexState, SearchIndex, Sorted};
 
-/// `search_step limit plan index [argument of FT.SEARCH ...]`. Its row is not in the table, so
+/// `search_step limit plan index [argument of the query ...]`. Its row is not in the table, so
 /// only an engine can send it.
 pub(crate) static SEARCH_STEP: Spec = Spec {
     name: "search_step",
@@ -34,6 +36,8 @@ const NO_MEMORY: &str = "OOM the index does not fit into the memory of a node; \
                          it is built again once there is room";
 /// An engine may run the steps of many partitions in one turn, so each gets this part of it.
 const PART_OF_TURN: u64 = 4;
+/// The steps for reading a byte of a pipeline.
+const BYTE_STEPS: usize = 32;
 
 type Reader<'a> = driftless_search::Reader<'a, Sorted, Document>;
 
@@ -79,7 +83,8 @@ fn step<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
         }
     }
     let whole_turn = (view.reading.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM);
-    let in_turn = if matches!(plan, Plan::Page) { whole_turn } else { whole_turn / PART_OF_TURN };
+    let is_alone = matches!(plan, Plan::Page | Plan::Aggregate { is_alone: true, .. });
+    let in_turn = if is_alone { whole_turn } else { whole_turn / PART_OF_TURN };
     let steps = &mut Steps::new(in_turn.min(limit.0));
     let start = reply.bytes_len();
     let Err(error) = carry_out(&plan, index, args, view, steps, reply) else { return Ok(()) };
@@ -110,6 +115,17 @@ fn carry_out(
         return Ok(());
     }
 
+    if let Plan::Merge { form, parts } = plan {
+        let aggregation = &aggregation_in(*form, args, steps)?;
+        Finding::Page.put(index, 1, reply);
+        return put_merged(aggregation, parts, steps, reply);
+    }
+    if let Plan::Aggregate { form, is_alone, statistics } = plan {
+        let aggregation = &aggregation_in(*form, args, steps)?;
+        let share = Share { index, moment, is_alone: *is_alone, statistics: statistics.as_ref() };
+        return share.aggregate(aggregation, steps, reply);
+    }
+
     let request = &Request::parse(&args.iter().skip(4).collect::<Vec<_>>())?;
     let query = &Query::parse(request, index.contents.definition(), steps)?;
     let reader = index.contents.reader(moment, steps)?;
@@ -121,7 +137,17 @@ fn carry_out(
         Plan::List | Plan::Identify | Plan::Describe | Plan::Keys { .. } => {
             unreachable!("they need no query")
         }
+        Plan::Aggregate { .. } | Plan::Merge { .. } => unreachable!("they have a pipeline"),
     }
+}
+
+fn aggregation_in<'a>(
+    form: Form,
+    args: &Args<'a>,
+    steps: &mut Steps,
+) -> Result<Aggregation<'a>, Error> {
+    steps.spend(args.iter().skip(4).map(<[u8]>::len).sum::<usize>() * BYTE_STEPS)?;
+    form.parse(args.iter().skip(4))
 }
 
 fn describe(
@@ -195,6 +221,41 @@ impl Search<'_> {
         for content in contents {
             reply.bulk(content.name);
             reply.bulk(&content.value);
+        }
+        Ok(())
+    }
+}
+
+/// The share of one partition in an aggregation.
+struct Share<'a> {
+    index: &'a SearchIndex,
+    moment: Moment,
+    is_alone: bool,
+    statistics: Option<&'a Statistics>,
+}
+
+impl Share<'_> {
+    fn aggregate(
+        &self,
+        aggregation: &Aggregation<'_>,
+        steps: &mut Steps,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Error> {
+        let Self { index, moment, is_alone, statistics } = *self;
+        let query = &Query::parse(&aggregation.request, index.contents.definition(), steps)?;
+        let mut reader = index.contents.reader(moment, steps)?;
+        let all = statistics.cloned().map_or_else(|| reader.statistics(query), Ok)?;
+        if statistics.is_none() && query.needs_statistics() && !is_alone {
+            Finding::Statistics(all).put(index, 0, reply);
+            return Ok(());
+        }
+        let partial = reader.aggregate(aggregation, query, &all)?;
+        if is_alone {
+            let table = aggregation.finish(vec![partial], reader.steps())?;
+            Finding::Page.put(index, 1, reply);
+            put_result(aggregation, &table, reply);
+        } else {
+            Finding::Partial(&partial.encode()).put(index, 0, reply);
         }
         Ok(())
     }

@@ -108,6 +108,7 @@ fn every_row_makes_sense() {
         let about_channels = spec.has(flag::PUBSUB);
         assert!(about_channels || keyed != spec.keys.is_empty(), "{name}");
         assert!(!spec.has(flag::WRITE | flag::READONLY), "{name}");
+        assert!(!spec.has_envelope() || spec.arity < 0, "{name} takes no further argument");
         for (at, argument) in spec.docs.arguments.iter().enumerate() {
             let found = argument.key.is_none_or(|key| usize::from(key) < spec.keys.len());
             assert!(found, "{name}: argument {at}");

@@ -16,7 +16,7 @@ use crate::command::connection::{
 };
 use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
-    self, Collected, EXEC_RO, FT_SEARCH, Guard, Merge, Retry, SWAPDB, Scope, Spec, answers_most,
+    self, Collected, EXEC_RO, Guard, Merge, Retry, SWAPDB, Scope, Spec, answers_most,
     answers_too_long, home_of_swap, may_cross, may_join, may_join_from_0_8,
 };
 use crate::context::Context;
@@ -456,9 +456,13 @@ fn home_of(
         return Err("ERR Command not allowed inside a transaction");
     }
     let may_share_moment = may_span && !ring.eventual_keyspaces().has(keyspace);
+    // Only the engine of its client can keep a cursor.
+    if command::paging_in(spec, args).is_some() {
+        return Ok(Home::Anywhere);
+    }
     if may_join_from_0_8(spec) && may_share_moment && ring.level() >= Level::RELEASE_0_8 {
         let all = ring.partitioning();
-        let is_across = all.partitions() > 1 || spec.id == FT_SEARCH;
+        let is_across = all.partitions() > 1 || spec.is_query();
         let first = all.first();
         return Ok(if is_across {
             Home::Across(first, CROSS_SLOT)

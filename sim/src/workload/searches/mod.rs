@@ -1,6 +1,7 @@
 //! Clients that write hashes and JSON documents in keyspace 0, define indexes on them, and search.
 //! The model follows those keys, and `QueryEqualsScan` judges the replies.
 
+mod aggregates;
 mod changes;
 mod queries;
 mod writes;
@@ -13,6 +14,7 @@ use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
 use crate::workload::Workload;
+use aggregates::Aggregates;
 use queries::INDEXES;
 use writes::Writer;
 
@@ -25,6 +27,7 @@ pub(crate) struct Searches {
     exists: [bool; INDEXES.len()],
     /// By index: its last FT.CREATE.
     created: [Option<Command>; INDEXES.len()],
+    aggregates: Aggregates,
 }
 
 /// The index that a command is about.
@@ -62,7 +65,8 @@ impl Workload for Searches {
         clients.act_after(client, pause);
     }
 
-    fn replied(&mut self, _: usize, About(index): About, reply: &[u8], _: &mut Clients<'_>) {
+    fn replied(&mut self, client: usize, About(index): About, reply: &[u8], _: &mut Clients<'_>) {
+        self.aggregates.replied(client, index, reply);
         let text = String::from_utf8_lossy(reply);
         if text.ends_with("no such index\r\n") || text.starts_with("-Unknown") {
             self.exists[index] = false;
@@ -77,7 +81,7 @@ impl Searches {
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let writer = Writer::new(clients.options);
         let mut engines = clients.machines.engines_at(clients.connections[client].node);
-        let has_aliases = engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8);
+        let is_upgraded = engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8);
         drop(engines);
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
@@ -87,9 +91,14 @@ impl Searches {
             writes.push(words("FLUSHDB"));
             writes.extend(self.created[index].clone());
         }
-        let last = chance.chance(3, 4).then(|| self.on_index(index, chance));
+        let may_aggregate = is_upgraded && self.exists[index];
+        let (index, last) = match may_aggregate.then(|| self.aggregates.draw(client, index, chance))
+        {
+            Some(Some((index, command))) => (index, Some(command)),
+            _ => (index, chance.chance(3, 4).then(|| self.on_index(index, chance))),
+        };
         // The reply to such a command does not show whether an index of its own name exists.
-        let changing = (has_aliases && chance.chance(1, 2)).then(|| changes::draw(chance));
+        let changing = (is_upgraded && chance.chance(1, 2)).then(|| changes::draw(chance));
         for command in writes.iter().chain(&changing) {
             clients.send_untagged(client, &borrow(command));
         }

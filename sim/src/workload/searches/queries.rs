@@ -52,7 +52,7 @@ pub(super) fn search(name: &str, chance: &mut Chance) -> Command {
     [words(&format!("FT.SEARCH {name}")), vec![text.into()], options].concat()
 }
 
-fn filter(chance: &mut Chance, depth: usize) -> String {
+pub(super) fn filter(chance: &mut Chance, depth: usize) -> String {
     match chance.index(if depth == 0 { 3 } else { 7 }) {
         0 => format!("@t:{{{}}}", pick(chance, &["x", "y", "Z", "x|y", "y | z"])),
         1 if chance.chance(1, 3) => {

@@ -42,7 +42,9 @@ fn a_lost_majority_gives_the_error_that_its_page_shows() {
 fn commands_get_the_replies_that_their_pages_show() {
     let mut rehearsal = Rehearsal::begin("replies");
     rehearsal.run("driftless cluster start --detach");
-    for page in ["commands", "connections", "from-redis", "json", "scripts", "search"] {
+    for page in
+        ["aggregations", "commands", "connections", "from-redis", "json", "scripts", "search"]
+    {
         rehearsal.follow(&format!("docs/{page}.md"), &[]);
         rehearsal.run("driftless cli flushall");
     }

@@ -18,7 +18,9 @@ use crate::context::Context;
 use crate::engine::clients::admit::catching_up::{BEHIND, CatchingUp};
 use crate::engine::clients::admit::copies::{Copies, TooLarge, Way};
 use crate::engine::clients::admit::eventual::FLUSHALL;
+use crate::engine::clients::parked::Parts;
 use crate::engine::clients::parked::blocking::{is_temporary, put_nothing};
+use crate::engine::clients::parked::cursors::Cursors;
 use crate::engine::clients::parked::exec::take_applied;
 use crate::engine::clients::route::router::{Router, homes_of, partition_of};
 use crate::engine::clients::{Asked, StoredCommand};
@@ -69,6 +71,8 @@ struct Submission {
     has_read: bool,
     /// A FLUSHALL that goes on in the eventual partitions.
     flush: Option<StoredCommand>,
+    /// A query whose result becomes a cursor.
+    paged: Option<StoredCommand>,
 }
 
 /// What the client has sent.
@@ -175,6 +179,7 @@ impl Submitter {
         if spec.id == FLUSHALL && context.ring.eventual_partitioning().is_some() {
             new.flush = Some(StoredCommand::new(asked));
         }
+        new.paged = command::paging_in(spec, &asked.args).map(|_| StoredCommand::new(asked));
         self.park(new, context);
     }
 
@@ -239,7 +244,7 @@ impl Submitter {
         &mut self,
         ticket: Ticket,
         answer: &'a [u8],
-        router: &Router,
+        (Parts { router, users, .. }, cursors): (Parts<'_>, &mut Cursors),
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Option<Cow<'a, [u8]>> {
@@ -259,6 +264,10 @@ impl Submitter {
                     partitions,
                     context,
                 );
+            }
+            _ if let Some(query) = &submission.paged => {
+                let mut buffer = ArgsBuffer::default();
+                cursors.deliver(&query.asked(&mut buffer), only_reply(&answer), users, context);
             }
             _ if form == Form::Pipeline => return Some(answer),
             _ if form == Form::Command => context.reply_bytes(ticket, only_reply(&answer)),
@@ -312,6 +321,7 @@ impl Submission {
             read: None,
             has_read: false,
             flush: None,
+            paged: None,
         }
     }
 

@@ -7,6 +7,7 @@
 pub(super) mod across;
 pub(super) mod blocking;
 pub(super) mod census;
+mod cursors;
 pub(super) mod exec;
 mod former_writers;
 pub(super) mod login;
@@ -89,7 +90,8 @@ impl ParkedCommands {
             Parked::Watch => exec::take_watched(ticket, reply, context),
             Parked::Exec => exec::take_applied(ticket, reply, context),
             Parked::Across => {
-                return self.submitter.take(ticket, reply, parts.router, partitions, context);
+                let cursors = &mut self.searches.cursors;
+                return self.submitter.take(ticket, reply, (parts, cursors), partitions, context);
             }
             Parked::Pipeline => return Some(reply.into()),
             Parked::Stage => self.spans.take(ticket, reply, parts.router, partitions, context),

@@ -16,10 +16,11 @@ use crate::bytes::Malformed;
 use crate::command::access::Denied;
 use crate::command::connection::{Refusals, put_denied};
 use crate::command::{
-    Horizons, Inquiry, Merge, Question, Reach, SEARCH_REPLACED, SearchNext as Next, StepLimit,
-    dated_replies,
+    FT_CURSOR, Horizons, Inquiry, Merge, Question, Reach, SEARCH_REPLACED, SEARCH_STEPS_AN_ITEM,
+    SearchNext as Next, StepLimit, dated_replies,
 };
 use crate::context::Context;
+use crate::engine::clients::parked::cursors::Cursors;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::{Router, refuses_copies};
 use crate::engine::clients::users::Users;
@@ -53,6 +54,7 @@ pub(in crate::engine) struct Searches {
     /// Those that wait only for the time of their next round.
     unsent: BTreeSet<(Instant, ClientId)>,
     horizons: Horizons,
+    pub(in crate::engine::clients) cursors: Cursors,
 }
 
 #[derive(Debug)]
@@ -87,6 +89,9 @@ impl Searches {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
+        if spec.id == FT_CURSOR {
+            return self.cursors.begin(asked, users, context);
+        }
         let is_eventual = context.ring.eventual_keyspaces().has(asked.keyspace);
         let may_have_index = asked.keyspace == INDEXED_KEYSPACE && !is_eventual;
         if !may_have_index {
@@ -94,6 +99,9 @@ impl Searches {
         }
         if refuses_copies(asked, context.partitioning.partitions() as usize, context) {
             return;
+        }
+        if let Some(error) = self.cursors.refusal(asked, users, context) {
+            return context.reply_bytes(ticket, error);
         }
         let is_restricted = !may_use(asked, Reach::ANY, false, users, context);
         let inquiry = match inquiry_of(asked, is_restricted, context) {
@@ -128,6 +136,11 @@ impl Searches {
     /// When a turn is needed even if nothing arrives.
     #[inline]
     pub(in crate::engine) fn wake(&self, is_paused: bool) -> Option<Instant> {
+        self.next_round(is_paused).into_iter().chain(self.cursors.wake()).min()
+    }
+
+    #[inline]
+    fn next_round(&self, is_paused: bool) -> Option<Instant> {
         self.unsent.first().filter(|_| !is_paused).map(|(at, _)| *at)
     }
 
@@ -141,8 +154,9 @@ impl Searches {
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
+        self.cursors.expire(now);
         for _ in 0..ROUNDS_A_TURN.min(self.unsent.len()) {
-            if self.wake(resharding.is_paused(now)).is_none_or(|at| at > now) {
+            if self.next_round(resharding.is_paused(now)).is_none_or(|at| at > now) {
                 break;
             }
             let (_, client) = self.unsent.pop_first().expect("it was just seen");
@@ -155,7 +169,7 @@ impl Searches {
     }
 
     /// Takes the replies to a round. Returns a change that the partitions can apply now, or
-    /// an FT.SEARCH for the coordinator.
+    /// a query for the coordinator.
     pub(super) fn take(
         &mut self,
         client: ClientId,
@@ -189,7 +203,8 @@ impl Searches {
             Next::Failed(error) => Some(search.failure(error)),
         };
         if let Some(reply) = reply {
-            context.reply_bytes(ticket, &reply);
+            let mut buffer = ArgsBuffer::default();
+            self.cursors.deliver(&search.command.asked(&mut buffer), &reply, users, context);
         } else {
             context.sessions.room.take(search.inquiry.memory());
             context.sessions.park(ticket, Parked::Search);
@@ -215,7 +230,8 @@ impl Searches {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.open.values().map(|search| search.command.memory() + search.inquiry.memory()).sum()
+        let of_one = |search: &Search| search.command.memory() + search.inquiry.memory();
+        self.open.values().map(of_one).sum::<usize>() + self.cursors.memory()
     }
 }
 
@@ -359,6 +375,7 @@ fn inquiry_of(
     let most = context.config.limits.result_bytes;
     let mut inquiry =
         Inquiry::begin(asked.spec, &asked.args, *context.partitioning, asked.proto, most)?;
+    inquiry.merge_within((context.config.limits.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM));
     if is_restricted {
         inquiry.identify_first();
     }

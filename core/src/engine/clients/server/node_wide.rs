@@ -141,6 +141,10 @@ impl Clients {
         partitions: &Partitions,
         context: &mut Context<'_>,
     ) {
+        if asked.spec.id == command::FT_CURSOR {
+            let origin = Origin::Engine(from, asked.ticket);
+            return self.parked.searches.cursors.serve(origin, asked, context);
+        }
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
         let effect = self.run_part(asked, &mut bytes, partitions, context);
@@ -413,7 +417,7 @@ fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
 }
 
 /// Sends a command to other engines, each with the number of its part.
-fn ask_engines(
+pub(in crate::engine::clients) fn ask_engines(
     engines: impl Iterator<Item = (u16, u8)>,
     asked: &Asked<'_>,
     bytes: &mut Vec<u8>,

@@ -19,6 +19,7 @@
 
 mod aborts;
 mod across;
+mod aggregates;
 mod audience;
 mod doubts;
 mod fits;
@@ -131,6 +132,7 @@ pub(crate) struct AsModelled {
     undecided: Vec<across::Reply>,
     aborts: Vec<aborts::Abort>,
     index_changes: Vec<searches::Exchange>,
+    cursors: aggregates::Cursors,
     /// The last reply, if it is a timeout that only a fault can excuse, with its violation.
     pub(crate) missed: Option<(Missed, String)>,
     /// When CLIENT UNBLOCK last named a client that may exist.
@@ -162,6 +164,7 @@ impl AsModelled {
             undecided: Vec::new(),
             aborts: Vec::new(),
             index_changes: Vec::new(),
+            cursors: aggregates::Cursors::default(),
             missed: None,
             unblocked_at: None,
             drift_ppm: 1_000_000,

@@ -21,7 +21,7 @@ use driftless_core::{Key, Keyspace, PartitionId};
 use super::across::have_batches_ended;
 use super::log::Log;
 use super::state::State;
-use super::{AsModelled, Finding, fits, request};
+use super::{AsModelled, Finding, aggregates, fits, request};
 use crate::check::model::database::indexes::INDEXED;
 use crate::check::model::database::{Bytes, Database};
 use crate::check::model::search::{Contents, Found, Query, Schema};
@@ -31,6 +31,9 @@ use crate::rare::Rare;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "QueryEqualsScan";
+
+/// The commands that see one moment.
+const QUERIES: [&[u8]; 3] = [b"ft.search", b"ft.aggregate", b"ft.tagvals"];
 
 /// The ends of the errors for a missing index.
 const MISSING: [&[u8]; 3] = [b": no such index", b"Unknown index name", b"Unknown Index name"];
@@ -86,7 +89,8 @@ impl AsModelled {
             self.index_changes.push(exchange);
             return Ok(());
         }
-        self.judge_search(&exchange)
+        let whole = self.cursors.join(exchange).map_err(|what| (NAME, what))?;
+        whole.map_or(Ok(()), |exchange| self.judge_search(&exchange))
     }
 
     /// Judges the replies whose batches have ended.
@@ -145,8 +149,8 @@ impl AsModelled {
                 && log.shortened_since(since).next().is_none()
         };
         let is_promised = self.has_level_since(since) == Some(true) && !self.has_split;
-        let has_hits =
-            words[0].eq_ignore_ascii_case(b"ft.search") && !matches!(got, Value::Error(_));
+        let has_hits = QUERIES.iter().any(|it| words[0].eq_ignore_ascii_case(it))
+            && !matches!(got, Value::Error(_));
         if !is_promised || !has_hits || logs.len() == 1 || !logs.iter().all(is_linear) {
             return Ok(());
         }
@@ -268,6 +272,11 @@ impl Window<'_> {
             let window = || self.with(index, definition);
             verdict = verdict.or_else(|_: String| match &name[..] {
                 b"ft.search" => window()?.judge_page(&schema, &words[2..], got),
+                b"ft.aggregate" | b"ft.tagvals" => {
+                    let shares = window()?.shares;
+                    let states: Vec<_> = shares.iter().map(|share| &*share.states).collect();
+                    aggregates::judge(&schema, words, got, &states)
+                }
                 b"ft.info" => window()?.judge_counts(&schema, got),
                 b"ft.dropindex" if words.len() > 2 => self.judge_deletion(&schema),
                 _ => Ok(()),

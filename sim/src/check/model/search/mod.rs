@@ -5,12 +5,14 @@
 //! **Invariant: it uses nothing of the core or of `driftless-search`.**
 
 mod filter;
+mod pipeline;
 mod schema;
 
 use std::collections::BTreeMap;
 
 use super::database::{Bytes, Database};
 use filter::Filter;
+pub(crate) use pipeline::{Pipeline, Table};
 pub(crate) use schema::Schema;
 use schema::{Document, Kind, read_vector};
 
