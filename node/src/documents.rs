@@ -45,6 +45,7 @@ impl Effect {
         let is_member = matches!(steps.as_deref(), Some([.., PlainStep::Name(_)]));
         let is_same = match (verb, rest) {
             _ if path.may_repeat() => return Self::Unknown("its path may match a value twice"),
+            _ if path.has_patterns() => return Self::Unknown("its pattern may match other texts"),
             (b"ARRINSERT" | b"ARRPOP" | b"ARRTRIM" | b"MERGE", _) if path.may_nest() => {
                 return Self::Unknown("it may change values within each other");
             }

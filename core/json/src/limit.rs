@@ -71,7 +71,12 @@ impl Steps {
 
     /// Allows the steps for one more document of this size.
     pub fn allow(&mut self, bytes: usize) {
-        self.allowed += bytes as u64 * STEPS_PER_BYTE;
+        self.allow_steps(bytes as u64 * STEPS_PER_BYTE);
+    }
+
+    /// Allows this many more steps.
+    pub fn allow_steps(&mut self, steps: u64) {
+        self.allowed += steps;
     }
 
     /// The steps so far.

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use driftless_json::{Kind as JsonKind, Limit, Number, Steps, Value};
+use driftless_json::{Kind as JsonKind, Limit, Matches, Number, Path, Steps, Value};
 
 use crate::error::{Error, invalid, quoted};
 use crate::field::{Field, FieldId, Kind};
@@ -25,6 +25,8 @@ pub(crate) const LOOKUP_STEPS: usize = 512;
 /// document. A turn cannot end amid a path.
 const PATH_STEPS: u64 = 1 << 20;
 const PATH_STEPS_A_BYTE: u64 = 32;
+/// A path with `=~` may take this many instead of [`PATH_STEPS`], in an update and in a query.
+const PATH_STEPS_WITH_PATTERNS: u64 = 1 << 26;
 /// The bytes that each value counts towards [`INDEXED_BYTES_MAX`], beside those of its text.
 const VALUE_BYTES: usize = 64;
 
@@ -73,8 +75,9 @@ impl Analysis {
         document: &impl Document,
         spent: &mut u64,
     ) -> Result<(), Error> {
-        let steps = &mut Steps::new(PATH_STEPS + document.bytes() as u64 * PATH_STEPS_A_BYTE);
-        steps.allow(document.bytes());
+        let has_patterns = field.path.as_ref().is_some_and(Path::has_patterns);
+        let least = if has_patterns { PATH_STEPS_WITH_PATTERNS } else { PATH_STEPS };
+        let steps = &mut Steps::new(least + document.bytes() as u64 * PATH_STEPS_A_BYTE);
         let values = values_of(field, document, steps).and_then(|values| {
             let is_missing = values.is_none() && is_missing(field, document, steps)?;
             Ok((values, is_missing))
@@ -171,7 +174,7 @@ pub(crate) fn values_of<'a>(
         steps.spend(LOOKUP_STEPS.min(document.bytes()))?;
         return Ok(document.field(&field.identifier).map(|bytes| vec![Raw::Bytes(bytes)]));
     };
-    let matches = path.select(document.text(), steps)?;
+    let matches = select(path, document, steps)?;
     let found = || matches.values().filter(|value| value.kind() != JsonKind::Null);
     let is_vector = field.shape().is_some();
     if is_vector && found().nth(1).is_some() {
@@ -201,11 +204,24 @@ pub(crate) fn values_of<'a>(
     Ok(found().next().is_some().then_some(values))
 }
 
+/// The matches of a path. Each document brings the steps that it may need.
+pub(crate) fn select<'a>(
+    path: &Path,
+    document: &'a impl Document,
+    steps: &mut Steps,
+) -> Result<Matches<'a>, Limit> {
+    steps.allow(document.bytes());
+    if path.has_patterns() {
+        steps.allow_steps(PATH_STEPS_WITH_PATTERNS);
+    }
+    path.select(document.text(), steps)
+}
+
 /// Whether `ismissing` finds a field that has no values. It does not find `null`.
 fn is_missing(field: &Field, document: &impl Document, steps: &mut Steps) -> Result<bool, Error> {
     match &field.path {
         _ if !field.flags.index_missing => Ok(false),
-        Some(path) => Ok(path.select(document.text(), steps)?.first().is_none()),
+        Some(path) => Ok(select(path, document, steps)?.first().is_none()),
         None => Ok(true),
     }
 }

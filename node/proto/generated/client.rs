@@ -439,6 +439,7 @@ pub mod kv_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -512,7 +513,7 @@ pub mod kv_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns the value of a key and its time to live.
+        /// Returns the value of a key and its time to live. That of a JSON document is its text.
         pub async fn get(
             &mut self,
             request: impl tonic::IntoRequest<super::GetRequest>,
@@ -655,7 +656,7 @@ pub mod kv_client {
             self.inner.server_streaming(req, path, codec).await
         }
         /// Runs any Redis command on keys, except commands that wait, subscribe or concern a connection.
-        /// If the command fails, the call fails.
+        /// That includes JSON.GET and FT.SEARCH. If the command fails, the call fails.
         pub async fn call(
             &mut self,
             request: impl tonic::IntoRequest<super::CallRequest>,
@@ -684,6 +685,7 @@ pub mod key_range_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -793,6 +795,7 @@ pub mod cluster_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -898,6 +901,7 @@ pub mod ring_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;

@@ -439,6 +439,7 @@ pub mod kv_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -512,7 +513,7 @@ pub mod kv_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns the value of a key and its time to live.
+        /// Returns the value of a key and its time to live. That of a JSON document is its text.
         pub async fn get(
             &mut self,
             request: impl tonic::IntoRequest<super::GetRequest>,
@@ -655,7 +656,7 @@ pub mod kv_client {
             self.inner.server_streaming(req, path, codec).await
         }
         /// Runs any Redis command on keys, except commands that wait, subscribe or concern a connection.
-        /// If the command fails, the call fails.
+        /// That includes JSON.GET and FT.SEARCH. If the command fails, the call fails.
         pub async fn call(
             &mut self,
             request: impl tonic::IntoRequest<super::CallRequest>,
@@ -684,12 +685,13 @@ pub mod kv_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with KvServer.
     #[async_trait]
     pub trait Kv: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the value of a key and its time to live.
+        /// Returns the value of a key and its time to live. That of a JSON document is its text.
         async fn get(
             &self,
             request: tonic::Request<super::GetRequest>,
@@ -740,7 +742,7 @@ pub mod kv_server {
             request: tonic::Request<super::WatchRequest>,
         ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
         /// Runs any Redis command on keys, except commands that wait, subscribe or concern a connection.
-        /// If the command fails, the call fails.
+        /// That includes JSON.GET and FT.SEARCH. If the command fails, the call fails.
         async fn call(
             &self,
             request: tonic::Request<super::CallRequest>,
@@ -1219,6 +1221,7 @@ pub mod key_range_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -1328,6 +1331,7 @@ pub mod key_range_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with KeyRangeServer.
@@ -1511,6 +1515,7 @@ pub mod cluster_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -1616,6 +1621,7 @@ pub mod cluster_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
@@ -1795,6 +1801,7 @@ pub mod ring_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -1955,6 +1962,7 @@ pub mod ring_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RingServer.

@@ -74,7 +74,8 @@ fn aliases_and_alterations_reply_as_in_redis() {
             FT.ALIASDEL books -> Alias does not belong to provided spec
             FT.DROPINDEX books -> OK
             FT.SEARCH books * NOCONTENT -> 1 film:2
-            FT.DROPINDEX a DD -> OK
+            FT.DROPINDEX books DD -> ERR DD needs the name of the index itself
+            FT.DROPINDEX films DD -> OK
             EXISTS film:2 -> 0
             EXISTS book:1 -> 1
             FT.ALIASDEL books -> Alias does not exist",
@@ -108,6 +109,7 @@ fn an_alias_adds_no_right() {
         (
             "+@all ~book:*",
             "FT.SEARCH b * NOCONTENT -> 1 book:1
+            FT.SEARCH b @none:x -> ERR Unknown field
             FT.SEARCH f * -> NOPERM
             FT.INFO f -> NOPERM
             FT.ALTER f SCHEMA ADD n TAG -> NOPERM
@@ -119,7 +121,7 @@ fn an_alias_adds_no_right() {
             FT.ALIASUPDATE mine books -> OK
             FT.ALIASDEL mine -> OK",
         ),
-        ("+@all %R~*", "FT.DROPINDEX f DD -> NOPERM"),
+        ("+@all %R~*", "FT.DROPINDEX films DD -> NOPERM"),
         (
             "+@all ~* -ft.search|films -ft.info|films -ft.alter|films -ft.dropindex|films",
             "FT.SEARCH b * NOCONTENT -> 1 book:1

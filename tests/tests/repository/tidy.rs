@@ -423,6 +423,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
         "group",
         "partition or replica",
         &[
+            "core/json/src/pattern.rs",
             "core/search/src/aggregate/",
             "core/search/src/index/rows.rs",
             "core/search/tests/search/aggregates.rs",

@@ -149,10 +149,10 @@ fn a_pattern_has_fixed_matches() {
 #[test]
 fn a_pattern_has_fixed_steps() {
     check(
-        r"ab|c -> 0
-        ^(a+)+$ -> 0
-        \\w\\d\\s\\pL -> 0
-        (?i)[^\\W]{2,5} -> 0",
+        r"ab|c -> 77458
+        ^(a+)+$ -> 84168
+        \\w\\d\\s\\pL -> 882740
+        (?i)[^\\W]{2,5} -> 6592148",
         |pattern| select(&format!("$[?(@=~'{pattern}')]"), r#"["ab","c"]"#).unwrap().1.to_string(),
     );
 }

@@ -81,6 +81,17 @@ impl Expression {
         row: &[Value<'a>],
         steps: &mut Steps,
     ) -> Result<Value<'a>, Error> {
+        self.evaluate_beside(0, row, steps)
+    }
+
+    /// The same while the expressions around it hold this many bytes.
+    fn evaluate_beside<'a>(
+        &self,
+        held: usize,
+        row: &[Value<'a>],
+        steps: &mut Steps,
+    ) -> Result<Value<'a>, Error> {
+        check_bytes(held)?;
         let value = match self {
             Self::Constant(value) => value.clone(),
             Self::Property(slot, name) if matches!(row[*slot], Value::Missing) => {
@@ -88,26 +99,32 @@ impl Expression {
                 return Err(invalid!("{name}: has no value, consider using EXISTS if applicable"));
             }
             Self::Property(slot, _) => row[*slot].clone(),
-            Self::Not(operand) => Value::truth(!operand.evaluate(row, steps)?.is_true()),
+            Self::Not(operand) => {
+                Value::truth(!operand.evaluate_beside(held, row, steps)?.is_true())
+            }
             Self::Chain(first, later) => {
                 spend(steps, later.len() * VALUE_STEPS)?;
-                let mut value = first.evaluate(row, steps)?;
+                let mut value = first.evaluate_beside(held, row, steps)?;
                 for (operator, operand) in later {
                     value = match operator {
                         Or if value.is_true() => Value::truth(true),
                         And if !value.is_true() => Value::truth(false),
-                        _ => operator.apply(&value, &operand.evaluate(row, steps)?)?,
+                        _ => {
+                            let other =
+                                operand.evaluate_beside(held + value.bytes(), row, steps)?;
+                            operator.apply(&value, &other)?
+                        }
                     };
                 }
                 value
             }
             Self::Call(function, arguments) => {
                 let mut values = Vec::with_capacity(arguments.len());
-                let mut bytes = 0;
+                let mut bytes = held;
                 for argument in arguments {
                     let value = match argument {
                         Self::Property(slot, _) if function.takes_missing() => row[*slot].clone(),
-                        _ => argument.evaluate(row, steps)?,
+                        _ => argument.evaluate_beside(bytes, row, steps)?,
                     };
                     bytes += value.bytes();
                     check_bytes(bytes)?;

@@ -78,6 +78,7 @@ impl<'a> Groups<'a> {
                 self.bytes -= state.bytes();
                 reducer.add(state, row, steps)?;
                 self.bytes += state.bytes();
+                check_bytes(self.bytes)?;
             }
             check_bytes(self.bytes)?;
             if is_last {

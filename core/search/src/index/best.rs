@@ -186,7 +186,6 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             return Ok(entry.kept(field).next().map(Cow::Borrowed));
         }
         self.spend(HIT_STEPS)?;
-        self.steps.allow(entry.document.bytes());
         let values = values_of(defined, &entry.document, self.steps)?;
         Ok(values.and_then(|values| sort_text(defined, &values)))
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use driftless_json::{Kind, Path};
 
-use crate::analysis::LOOKUP_STEPS;
+use crate::analysis::{LOOKUP_STEPS, select};
 use crate::error::Error;
 use crate::index::{Document, Id, Reader, Records, SEEK_STEPS, VISIT_STEPS};
 use crate::query::{Query, Source};
@@ -104,8 +104,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         path: &Path,
         document: &'a D,
     ) -> Result<Option<Cow<'a, [u8]>>, Error> {
-        self.steps.allow(document.bytes());
-        let found = path.select(document.text(), self.steps)?;
+        let found = select(path, document, self.steps)?;
         self.spend(VISIT_STEPS)?;
         Ok(found.first().and_then(|value| match value.kind() {
             Kind::Null => None,

@@ -11,7 +11,7 @@ use driftless_json::{Kind as JsonKind, Number, Path};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::aggregate::{Aggregation, Collector, Input, Origin, Partial, Row, Value, check_bytes};
-use crate::analysis::{LOOKUP_STEPS, values_of};
+use crate::analysis::{LOOKUP_STEPS, select, values_of};
 use crate::error::{Error, invalid};
 use crate::field::{FieldId, Kind, parse_path};
 use crate::index::record::{self, Posting};
@@ -302,7 +302,6 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             let folded = has_strays.then(|| str::from_utf8(kept).ok()).flatten();
             return Ok(Some(folded.map_or(kept.into(), text::encode)));
         }
-        self.steps.allow(entry.document.bytes());
         let values = values_of(field, &entry.document, self.steps)?.unwrap_or_default();
         let whole = values.first().expect("the entry has kept its beginning").text(field)?;
         if !is_folded {
@@ -314,8 +313,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
 
     /// The first match of a path. A boolean is 1 or 0, and an array or an object is its text.
     fn value_at(&mut self, path: &Path, document: &'a D) -> Result<Option<Value<'a>>, Error> {
-        self.steps.allow(document.bytes());
-        let found = path.select(document.text(), self.steps)?;
+        let found = select(path, document, self.steps)?;
         self.spend(Number::STEPS)?;
         Ok(found.first().and_then(|value| match value.kind() {
             JsonKind::Null => Some(Value::Null),

@@ -110,10 +110,13 @@ impl<'p> Parser<'p> {
     }
 
     /// Whether `| word` follows. Behind tags, dialect 1 of Redis takes that for one more tag.
-    fn has_word_as_alternative(&self) -> bool {
-        let Some(rest) = self.rest.trim_ascii_start().strip_prefix('|') else { return false };
-        let rest = rest.trim_ascii_start().trim_start_matches('*');
-        tokens::begins_word(rest) || !tokens::number_at(rest, false).is_empty()
+    fn has_word_as_alternative(&mut self) -> bool {
+        let before = self.rest;
+        let has_alternative = self.take("|") && self.has_part();
+        self.take_adjacent("*");
+        let has_word = tokens::begins_word(self.rest) || self.has_number();
+        self.rest = before;
+        has_alternative && has_word
     }
 
     fn tag(&mut self, id: FieldId) -> Result<Term, Error> {

@@ -247,7 +247,7 @@ impl Term {
             Matching::Prefix => word.starts_with(&self.text),
             Matching::Suffix => word.ends_with(&self.text),
             Matching::Infix => word.contains(&self.text),
-            Matching::Fuzzy(edits) => text::is_near(word, &self.text, edits),
+            Matching::Fuzzy(edits) => !word.is_empty() && text::is_near(word, &self.text, edits),
         }
     }
 }

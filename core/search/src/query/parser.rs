@@ -275,13 +275,11 @@ impl<'p> Parser<'p> {
 
     /// Whether a number, a parameter, or a word with `*` or `%` follows.
     fn continues_field(&mut self) -> bool {
-        match self.next_plain_word() {
-            Some(word) => self.is_number(word),
-            None => {
-                let begins = |letter| "$*%".contains(letter) || text::begins_word(letter);
-                self.has_part() && (self.rest.starts_with(begins) || self.has_number())
-            }
+        if let Some(word) = self.next_plain_word() {
+            return self.is_number(word);
         }
+        let begins = |letter| "$*%".contains(letter) || text::begins_word(letter);
+        self.has_part() && (self.rest.starts_with(begins) || self.has_number())
     }
 
     fn is_number(&self, word: &str) -> bool {
@@ -298,7 +296,7 @@ impl<'p> Parser<'p> {
     }
 
     /// Skips punctuation without a meaning. Returns whether a further part follows.
-    fn has_part(&mut self) -> bool {
+    pub(super) fn has_part(&mut self) -> bool {
         loop {
             let Some(next) = self.peek().filter(|_| !self.rest.starts_with("=>")) else {
                 return false;

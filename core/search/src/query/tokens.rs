@@ -1,7 +1,7 @@
 //! Words, numbers and escapes in the text of a query.
 //!
-//! Unlike in a document, a backslash before a letter or a digit escapes nothing. It separates words,
-//! and stays in a tag.
+//! Unlike in a document, a backslash before a letter or a digit escapes nothing. It separates
+//! words, and stays in a tag.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -53,9 +53,14 @@ pub(super) fn take_word<'a>(text: &mut &'a str) -> Cow<'a, str> {
     unescape(word)
 }
 
-/// The same, but a word may begin with a number. So `-5` and `1.5x` are words.
+/// The same, but a word may begin with a number. So `1.5x` is a word. One with a sign ends with
+/// its number.
 pub(super) fn take_number_or_word<'a>(text: &mut &'a str, has_plus: bool) -> Cow<'a, str> {
     let number = number_at(text, has_plus);
+    if number.starts_with(['-', '+']) {
+        *text = &text[number.len()..];
+        return number.into();
+    }
     let (word, rest) = split_before(&text[number.len()..], is_separator);
     let whole = &text[..number.len() + word.len()];
     *text = rest;

@@ -327,6 +327,15 @@ fn each_limit_has_its_error() {
     for (stages, right) in [
         ("LOAD 1 x APPLY split(@x) AS x GROUPBY 1 @x".into(), "A query has at most 100000 groups"),
         (format!("LOAD 1 x {}", "APPLY format('%s%s',@x,@x) AS x ".repeat(9)), "at most 128 MiB"),
+        (
+            format!(
+                "LOAD 1 x {}FILTER {}1{}",
+                "APPLY format('%s%s',@x,@x) AS x ".repeat(2),
+                "@x==(".repeat(100),
+                ")".repeat(100)
+            ),
+            "at most 128 MiB",
+        ),
         ("FILTER 1 ".repeat(257), "at most 256 of APPLY, FILTER and REDUCE"),
         ("GROUPBY 0 ".repeat(9), "at most 8 GROUPBY stages"),
         (deep(129), "An expression has at most 128 levels"),
@@ -353,4 +362,15 @@ fn the_limit_of_rows_is_that_of_all_indexes() {
     * LOAD 1 __key LIMIT 99999 1 ==> 100002 | __key=099999
     * GROUPBY 0 REDUCE COUNT 0 AS c LIMIT 0 1000000 ==> 1 | c=100002";
     check(&[part(0), part(50_001)], table);
+}
+
+#[test]
+fn a_field_with_a_pattern_serves_long_texts_and_many_documents() {
+    let schema = r#"ON JSON SCHEMA $.logs[?(@.text=~"error|warning")].code AS code TAG"#;
+    let document = |number: usize| {
+        let text = "x".repeat(if number == 0 { 100_000 } else { 10 });
+        (number.to_string(), json(&format!(r#"{{"logs":[{{"text":"{text}error","code":"a"}}]}}"#)))
+    };
+    let indexes = [index_of(schema, (0..1_000).map(document))];
+    check(&indexes, "* GROUPBY 1 @code REDUCE COUNT 0 AS n ==> 1 | code=a n=1000");
 }

@@ -36,13 +36,12 @@ fn added_fields_mean_what_they_mean_by_themselves_or_are_refused() {
         let [old, new] = [(); 2].map(|()| {
             dice.some(1, 2, |dice| [dice.pick(&NAMES), dice.pick(&TYPES)].join(" ")).join(" ")
         });
-        let Ok(altered) = alter(&format!("SCHEMA {old}"), &format!("SCHEMA ADD {new}")) else {
-            return;
-        };
-        let fields = |line| Definition::parse(&words(&format!("SCHEMA {line}"))).unwrap().fields;
-        let apart = [fields(&old), fields(&new)].concat();
-        assert_eq!(format!("{:?}", altered.fields), format!("{apart:?}"), "{old} and {new}");
-        accepted.set(accepted.get() + 1);
+        if let Ok(altered) = alter(&format!("SCHEMA {old}"), &format!("SCHEMA ADD {new}")) {
+            let fields = |it| Definition::parse(&words(&format!("SCHEMA {it}"))).unwrap().fields;
+            let apart = [fields(&old), fields(&new)].concat();
+            assert_eq!(format!("{:?}", altered.fields), format!("{apart:?}"), "{old} and {new}");
+            accepted.set(accepted.get() + 1);
+        }
     });
     assert!(accepted.get() > 1_000, "{accepted:?}");
 }

@@ -532,7 +532,7 @@ fn default_dialect_keeps_each_condition() {
         @f:horse thief 5 -> c
         (@t:{deleted}) | thief -> b c
         @t:{deleted} | @t:{private} -> b c
-        @t:{deleted} | thief -> In dialect 1, a word behind `} |` is ambiguous: put it between the braces, or the tags in parentheses",
+        @t:{deleted} | #5 -> In dialect 1, a word behind `} |` is ambiguous: put it between the braces, or the tags in parentheses",
         |input| hits(&index, "NOCONTENT SORTBY n", input),
     );
 }
@@ -545,6 +545,7 @@ fn a_sign_belongs_to_its_number() {
         gpt-4 ## DIALECT 1 ->
         gpt\-4 -> gpt-4
         -4 -> \\-4
+        -4o* | 49 ## DIALECT 1 ->
         *-4 -> \\-4
         gpt -(4) -> gpt-3
         +49 -> \\+49

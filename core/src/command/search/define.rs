@@ -17,7 +17,7 @@ use crate::store::{Catalog, INDEXED_KEYSPACE, StoredDefinition};
 
 /// Each write compares its key with the prefixes of all indexes.
 const MOST_INDEXES: usize = 256;
-/// Bytes of all definitions and aliases. Each change writes all of them, and each partition has a copy.
+/// Bytes of all definitions and aliases. Each change writes them all, in each partition.
 const MOST_BYTES: usize = 1 << 20;
 const MOST_NAME_BYTES: usize = 1 << 10;
 const MOST_ALIASES: usize = 1 << 10;

@@ -48,6 +48,8 @@ const UNLINK: CommandId = CommandId::named("unlink");
 /// The keys that DD deletes in a round, in all partitions together.
 const DELETED_AT_ONCE: usize = 1_024;
 const TOO_MANY_WORDS: &str = "ERR A query has too many arguments";
+/// Once an index is gone, an alias that it has hidden would lead a repeated DD to other keys.
+const DELETES_BY_ALIAS: &str = "ERR DD needs the name of the index itself, and not an alias";
 /// The steps of a merge in a turn, if the limits are not known: about a millisecond.
 const MERGE_STEPS: u64 = 1 << 20;
 
@@ -74,6 +76,8 @@ enum Stage {
     List,
     /// The prefixes, for the check of rights. Without a stage to follow, the catalog is changed.
     Identify(Option<Box<Self>>),
+    /// An error is for the index that the rights were checked for, unless its alias has moved.
+    Confirm(Vec<u8>),
     Describe,
     Rank {
         statistics: Option<Statistics>,
@@ -253,6 +257,7 @@ impl Inquiry {
             | Stage::Describe
             | Stage::Rank { .. }
             | Stage::Aggregate(..) => 0,
+            Stage::Confirm(error) => error.len(),
             Stage::Merge(_, parts) => parts.iter().map(Vec::len).sum(),
             Stage::Fetch { page, .. } => page.iter().map(|hit| of_key(&hit.key)).sum(),
             Stage::Collect(from) => from.values().map(of_key).sum(),
@@ -280,7 +285,7 @@ impl Inquiry {
         let each = |plan| self.partitioning.each_partition().map(|id| step(id, &plan)).collect();
         match &self.stage {
             Stage::List => vec![step(first, &Plan::List)],
-            Stage::Identify(_) => vec![step(first, &Plan::Identify)],
+            Stage::Identify(_) | Stage::Confirm(_) => vec![step(first, &Plan::Identify)],
             Stage::Describe => each(Plan::Describe),
             Stage::Rank { .. } if self.partitioning.partitions() == 1 => each(Plan::Page),
             Stage::Rank { statistics, shown } => {
@@ -326,7 +331,7 @@ impl Inquiry {
     ) -> Result<Next, Malformed> {
         let is_error = |reply: &&[u8]| reply.starts_with(b"-");
         if let Some(error) = replies.iter().copied().find(is_error) {
-            return Ok(Next::Failed(error.to_vec()));
+            return Ok(self.fail(error));
         }
         let was_slow = self.deferred.has_begun();
         if !was_slow && !replies.contains(&LATER) {
@@ -347,6 +352,17 @@ impl Inquiry {
         Ok(if is_busy { Next::Busy } else { Next::Slow })
     }
 
+    /// An error names no index, but it may tell of its keys.
+    fn fail(&mut self, error: &[u8]) -> Next {
+        if !self.subject.is_alias() || matches!(self.stage, Stage::Identify(_) | Stage::Confirm(_))
+        {
+            return Next::Failed(error.to_vec());
+        }
+        self.stage = Stage::Confirm(error.to_vec());
+        self.repeat_round();
+        Next::Round
+    }
+
     fn end_round(
         &mut self,
         replies: &[&[u8]],
@@ -364,6 +380,7 @@ impl Inquiry {
                 return Ok(Next::Round);
             }
             Stage::Identify(_)
+            | Stage::Confirm(_)
             | Stage::Describe
             | Stage::Rank { .. }
             | Stage::Fetch { .. }
@@ -414,6 +431,10 @@ impl Inquiry {
                 Ok(Next::Reply(reply_of(self.proto, |reply| put_error(&error, reply))))
             }
             Stage::Identify(None) => Ok(Next::Drop),
+            Stage::Identify(Some(_)) if self.id == DROP && self.subject.is_alias() => {
+                Ok(Next::Failed(reply_of(self.proto, |reply| reply.error(DELETES_BY_ALIAS))))
+            }
+            Stage::Confirm(error) => Ok(Next::Failed(error)),
             Stage::Identify(Some(next)) => {
                 self.stage = *next;
                 Ok(Next::Round)

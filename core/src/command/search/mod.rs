@@ -211,7 +211,7 @@ pub(crate) fn refusal_of_definition(spec: &Spec, args: &Args<'_>, proto: Proto) 
 /// The level that an FT.CREATE needs for its fields.
 pub(crate) fn level_of_definition(args: &Args<'_>) -> Level {
     let fields = define::parse(args).map_or_default(|definition| definition.fields);
-    let is_later = fields.iter().any(|field| field.type_name() == "GEO");
+    let is_later = fields.iter().any(driftless_search::Field::is_of_0_8);
     if is_later { Level::RELEASE_0_8 } else { CREATE.spec().level }
 }
 

@@ -4,7 +4,7 @@
 //! typed, and the index's own name.
 //!
 //! **Invariant: a change stays with the index that it has met first.** So an alias that moves
-//! cannot make FT.DROPINDEX delete the keys of two indexes.
+//! cannot make it change an index that its user has no rights on.
 
 use alloc::vec::Vec;
 
@@ -77,6 +77,11 @@ impl Subject {
         let is_on_alias = matches!(self.id, ADD_ALIAS | MOVE_ALIAS | DROP_ALIAS);
         self.own_name = (!is_on_alias && name != self.asked(args)).then(|| name.to_vec());
         self.is_on_json = is_on_json;
+    }
+
+    /// Whether a partition has shown that the argument is an alias.
+    pub(super) fn is_alias(&self) -> bool {
+        self.own_name.is_some()
     }
 
     /// Checks the fields of FT.ALTER. So no log gets one that a later release might accept.

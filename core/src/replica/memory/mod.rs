@@ -209,7 +209,7 @@ impl Replica {
             return false;
         }
         // Each node may have one open write, so none starves, or waits for a lost majority.
-        base.batch.len() > 0
+        !base.batch.is_empty()
             || outbox.commands().open_writes() > 0
             || waiters.iter().any(|it| matches!(it.origin, Origin::Client(_) | Origin::Engine(..)))
     }

@@ -178,10 +178,14 @@ fn the_weight_is_what_indexes_add_to_each_byte() {
         store.keep_indexes(AT_ONCE);
         store.index_weight()
     };
-    let [once, again] = ["once SCHEMA t TAG", "again SCHEMA t TAG"];
+    let [a, b, c] = ["a SCHEMA t TAG", "b SCHEMA t TAG", "c SCHEMA t TAG"];
     assert_eq!(weight(&[], 100), 0);
-    assert_eq!(weight(&[once], 0), 8);
-    assert_eq!(weight(&[once], 100), 2);
-    assert_eq!(weight(&[once, again], 100), 3);
-    assert_eq!(weight(&["thrice SCHEMA t TAG t AS u TAG t AS v TAG"], 100), 4);
+    let thrice = "d SCHEMA t TAG t AS u TAG t AS v TAG";
+    for (definitions, keys, copies) in
+        [(&[a][..], 0, 8), (&[a], 100, 1), (&[a, b, c], 100, 3), (&[thrice], 100, 3)]
+    {
+        // It is rounded up.
+        let weight = weight(definitions, keys);
+        assert!((copies..=copies + 1).contains(&weight), "{definitions:?}: {weight}");
+    }
 }

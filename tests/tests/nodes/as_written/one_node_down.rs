@@ -24,7 +24,7 @@ const EXCEPTIONS: [(&str, &str); 3] = [
 ];
 
 /// The rows without arguments in the grammar. Each line is one connection.
-const CONVERSATIONS: [&str; 12] = [
+const CONVERSATIONS: [&str; 14] = [
     "WATCH k; MULTI; INCR k; EXEC; MULTI; DISCARD",
     "EVAL return(1) 1 k; EVAL_RO return(1) 1 k; EVAL return(redis.call('INCR',KEYS[1])) 1 k",
     "SCRIPT LOAD return(2); EVALSHA 572625a1039fb30b308c236ab7091a2bd7724d22 1 k",
@@ -35,6 +35,8 @@ const CONVERSATIONS: [&str; 12] = [
     "ACL SETUSER ann on >pw ~* +@all; AUTH ann pw; GET k; AUTH default any; ACL DELUSER ann",
     "BACKUP BEGIN; BACKUP NEXT; CHANGES 1 $; CONFIG SET notify-keyspace-events KEA",
     "FT.CREATE i PREFIX 1 doc: SCHEMA t TAG; HSET doc:1 t a; FT._LIST; FT.SEARCH i @t:{a}",
+    "FT.ALIASADD a i; FT.ALIASUPDATE a i; FT.ALTER a SCHEMA ADD n NUMERIC; FT.TAGVALS a t",
+    "FT.AGGREGATE a * GROUPBY 1 @t; FT.ALIASDEL a; FT.CURSOR READ i 0; FT.CURSOR DEL i 0",
     "FT.DROPINDEX i DD; FT.INFO i",
     "CLIENT ACK ALL; SET acked-by-all 1",
 ];

@@ -175,10 +175,10 @@ fn a_scan_keeps_the_aliases_of_the_target_unless_the_source_lists_its_own() {
     follower.says("has scanned");
     assert!(node.ask("ft.info live").ends_with("shelf GEO"));
     compare().ends(true, "Both sides are equal");
-    drop(follower);
 
     source.filter().replies.push(("FT.ALIASLIST books", arrays(&["live next"])));
     compare().ends(false, "the index \"books\": the aliases differ");
-    node.ask("ft.aliasadd next books");
+    source.filter().replies.pop();
+    source.filter().replies.push(("FT.ALIASLIST books", arrays(&["live"])));
     compare().ends(true, "Both sides are equal");
 }

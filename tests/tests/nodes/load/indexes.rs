@@ -334,16 +334,14 @@ fn a_scan_copies_the_indexes_and_compare_finds_their_differences() {
 fn compare_finds_a_key_that_only_the_target_leaves_out_of_an_index() {
     let source = Hosted::start(&[]);
     let node = Node::start();
-    source.filter().replies = vec![
-        ("FT._LIST", b"*1\r\n+books\r\n".into()),
-        ("FT.INFO books", info_of_redis("TAG SEPARATOR ,")),
-    ];
-    node.ask("ft.create books prefix 1 book: schema shelf tag");
-    let store = "redis.call('hset',KEYS[1],'shelf',string.rep('x',1100000))";
+    source.filter().replies =
+        vec![("FT._LIST", b"*1\r\n+books\r\n".into()), ("FT.INFO books", info_of_redis("NUMERIC"))];
+    node.ask("ft.create books prefix 1 book: schema shelf numeric");
+    // The source reports no failure for this value.
     for side in [&source.node, &node] {
-        expect(run(&side.0, &["cli"], &format!("eval \"{store}\" 1 book:1\n")), 0, &[]);
+        side.ask("hset book:1 shelf top");
     }
-    node.ask(QUERY);
+    node.ask("ft.search books *");
     let compare = Tool::start(&node, &["compare", &source.address]);
     compare.ends(false, "the index \"books\": keys that only the target leaves out: 1");
 }

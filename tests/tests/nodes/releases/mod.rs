@@ -58,8 +58,9 @@ fn the_snapshots_of_three_nodes_open() {
 
 #[test]
 fn aliases_alterations_and_points_wait_for_the_upgrade_of_the_ring() {
-    const LATER: [&str; 5] = [
+    const LATER: [&str; 6] = [
         "FT.CREATE places SCHEMA at GEO",
+        "FT.CREATE logs ON JSON SCHEMA $.a[?(@.b=~$.c)].d AS d TAG",
         "FT.ALTER books SCHEMA ADD n NUMERIC",
         "FT.ALIASADD a books",
         "FT.ALIASUPDATE a places",

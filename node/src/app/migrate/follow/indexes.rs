@@ -58,7 +58,22 @@ pub(super) fn apply(
             change_to(&Index { name: own_name(&index.name, target)?, ..index.clone() }, target)
         }
         Change::Drop { name, deletes_keys } => {
-            remove(&own_name(name, target)?, *deletes_keys, target)
+            let own = own_name(name, target)?;
+            // A repeated step can meet an alias that the dropped index has hidden.
+            let must_stay = || match listed(shard) {
+                Some(all) => named(&all, &own).is_some(),
+                None => *deletes_keys,
+            };
+            if own != *name && must_stay() {
+                let [name, own] = [name, &own].map(|it| shown(it));
+                let warning = format!(
+                    "the source has dropped \"{name}\", which is an alias of \"{own}\" here. It may \
+                     still have that index, so the index and its keys stay"
+                );
+                target.warnings.show(warning);
+                return Ok(());
+            }
+            remove(&own, *deletes_keys, target)
         }
         Change::Alias { alias, index: Some(name) } => move_alias(alias, name, target),
         Change::Alias { alias, index: None } => remove_alias(alias, target),

@@ -2,7 +2,7 @@
 //!
 //! The pages of a cursor count as one reply, which must fit the time of its first page.
 //!
-//! Finds: `MergeForgetsSums`, `AggregateTearsMoment`.
+//! Finds: `MergeForgetsPartitions`, `AggregateTearsMoment`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

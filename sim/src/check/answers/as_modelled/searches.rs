@@ -24,7 +24,7 @@ use super::state::State;
 use super::{AsModelled, Finding, aggregates, fits, request};
 use crate::check::model::database::indexes::INDEXED;
 use crate::check::model::database::{Bytes, Database};
-use crate::check::model::search::{Contents, Found, Query, Schema};
+use crate::check::model::search::{Contents, Found, Pipeline, Query, Schema};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::rare::Rare;
@@ -250,10 +250,12 @@ impl Window<'_> {
                 .has_any(|it| it.definition_behind(index).is_none() || is_change && lacks_met(it));
             return if was_missing { Ok(()) } else { Err("a reply from the index".into()) };
         }
-        if name == b"ft.search" {
-            let fits = |definition: &&[Bytes]| {
-                Schema::parse(definition).is_none_or(|it| Query::parse(&words[2..], &it).is_some())
+        if name == b"ft.search" || name == b"ft.aggregate" {
+            let has_fields = |schema: Schema| match &name[..] {
+                b"ft.search" => Query::parse(&words[2..], &schema).is_some(),
+                _ => Pipeline::parse(&words[2..], &schema).is_some(),
             };
+            let fits = |definition: &&[Bytes]| Schema::parse(definition).is_none_or(has_fields);
             let fitting: BTreeSet<_> = definitions.iter().copied().filter(fits).collect();
             if matches!(got, Value::Error(_)) {
                 let may_lack_field = fitting.len() < definitions.len();
