@@ -60,15 +60,12 @@ pub(super) fn apply(
         Change::Drop { name, deletes_keys } => {
             let own = own_name(name, target)?;
             // A repeated step can meet an alias that the dropped index has hidden.
-            let must_stay = || match listed(shard) {
-                Some(all) => named(&all, &own).is_some(),
-                None => *deletes_keys,
-            };
-            if own != *name && must_stay() {
+            let is_listed = || listed(shard).is_some_and(|all| named(&all, &own).is_some());
+            if own != *name && (*deletes_keys || is_listed()) {
                 let [name, own] = [name, &own].map(|it| shown(it));
                 let warning = format!(
-                    "the source has dropped \"{name}\", which is an alias of \"{own}\" here. It may \
-                     still have that index, so the index and its keys stay"
+                    "the source has dropped \"{name}\", which is an alias of \"{own}\" here. That \
+                     may be another index than the source has meant, so it stays with its keys"
                 );
                 target.warnings.show(warning);
                 return Ok(());
