@@ -37,6 +37,8 @@ pub enum Limit {
     PatternSyntax,
     /// It is past `PATTERN_BYTES_MAX` or `PATTERN_SIZE_MAX`.
     PatternSize,
+    /// Matching it takes more steps than are left.
+    PatternWork,
 }
 
 impl fmt::Display for Limit {
@@ -47,6 +49,7 @@ impl fmt::Display for Limit {
             Self::Depth => write!(f, "the document would have more than {DEPTH_MAX} levels"),
             Self::PatternSyntax => f.write_str("the pattern of =~ is no valid regular expression"),
             Self::PatternSize => f.write_str("the pattern of =~ is too large"),
+            Self::PatternWork => f.write_str("the pattern of =~ takes too long on these strings"),
         }
     }
 }

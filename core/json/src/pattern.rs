@@ -1,12 +1,15 @@
 //! The regular expressions of `=~`, in the syntax of Rust's `regex`, which Redis uses too.
 //!
-//! Each phase counts its steps before it runs: reading, folding case, compiling and matching. The
-//! matcher never backtracks, so its time is the size of the pattern times that of the text.
+//! Each phase counts its steps before it runs: reading, folding case, compiling and matching. A lazy
+//! DFA matches in one step for each byte. Where it gives up, the NFA does without backtracking, in
+//! a time that is the size of the pattern times that of the text.
 //!
 //! **Invariant: a pattern matches the same texts in all releases.** Logs hold paths, so the
 //! versions of the libraries are fixed, and with them the tables of Unicode.
 
-use regex_automata::nfa::thompson::pikevm::{Cache, PikeVM};
+use regex_automata::Input;
+use regex_automata::hybrid::dfa::{self, DFA};
+use regex_automata::nfa::thompson::pikevm::{self, PikeVM};
 use regex_automata::nfa::thompson::{Compiler, Config, WhichCaptures};
 use regex_syntax::ast::parse::ParserBuilder;
 use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Visitor};
@@ -28,12 +31,18 @@ const FOLD_ALL_STEPS: usize = FOLD_STEPS * char::MAX as usize;
 const COMPILE_STEPS: usize = 512;
 /// The steps for a byte of a text at one of [`Size::positions`].
 const MATCH_STEPS: usize = 16;
+/// The transitions that a DFA may compute. They bound its memory, so it never clears its cache: the
+/// moment of that, and so the count of steps, would depend on the platform.
+const TRANSITIONS_MAX: usize = 1 << 12;
 
 /// A compiled pattern.
 #[derive(Debug)]
 pub(crate) struct Pattern {
-    matcher: PikeVM,
-    cache: Cache,
+    dfa: DFA,
+    dfa_cache: dfa::Cache,
+    transitions: usize,
+    nfa: PikeVM,
+    nfa_cache: pikevm::Cache,
     positions: usize,
 }
 
@@ -54,15 +63,58 @@ impl Pattern {
         steps.take(size.whole * COMPILE_STEPS)?;
         let config = Config::new().which_captures(WhichCaptures::None);
         let automaton = Compiler::new().configure(config).build_from_hir(&meaning);
-        let matcher = automaton.ok().and_then(|it| PikeVM::new_from_nfa(it).ok());
-        let matcher = matcher.ok_or(Limit::PatternSize)?;
-        Ok(Self { cache: matcher.create_cache(), matcher, positions: size.positions })
+        let automaton = automaton.map_err(|_| Limit::PatternSize)?;
+        let config = DFA::config().unicode_word_boundary(true).cache_capacity(usize::MAX);
+        let dfa = DFA::builder().configure(config).build_from_nfa(automaton.clone());
+        let dfa = dfa.map_err(|_| Limit::PatternSize)?;
+        let nfa = PikeVM::new_from_nfa(automaton).map_err(|_| Limit::PatternSize)?;
+        Ok(Self {
+            dfa_cache: dfa.create_cache(),
+            dfa,
+            transitions: 0,
+            nfa_cache: nfa.create_cache(),
+            nfa,
+            positions: size.positions,
+        })
     }
 
     /// Whether it matches some part of a text.
     pub(crate) fn is_in(&mut self, text: &[u8], steps: &mut Steps) -> Result<bool, Limit> {
-        steps.take((text.len() + 1) * self.positions * MATCH_STEPS)?;
-        Ok(self.matcher.is_match(&mut self.cache, text))
+        if let Some(is_in) = self.run_dfa(text, steps)? {
+            return Ok(is_in);
+        }
+        let work = steps.take((text.len() + 1) * self.positions * MATCH_STEPS);
+        work.map_err(|limit| if limit == Limit::Steps { Limit::PatternWork } else { limit })?;
+        Ok(self.nfa.is_match(&mut self.nfa_cache, text))
+    }
+
+    /// `None` if it needs too many transitions, or would have to find a word boundary beyond ASCII.
+    fn run_dfa(&mut self, text: &[u8], steps: &mut Steps) -> Result<Option<bool>, Limit> {
+        const NEVER_CLEARED: &str = "the cache has room for all transitions";
+        let Self { dfa, dfa_cache: cache, transitions, positions, .. } = self;
+        steps.take(text.len() + MATCH_STEPS)?;
+        let mut state = dfa.start_state_forward(cache, &Input::new(text)).expect(NEVER_CLEARED);
+        for &byte in text {
+            if state.is_tagged() {
+                break;
+            }
+            let known = dfa.next_state_untagged(cache, state, byte);
+            if !known.is_unknown() {
+                state = known;
+                continue;
+            }
+            if *transitions == TRANSITIONS_MAX {
+                return Ok(None);
+            }
+            *transitions += 1;
+            steps.take((*positions + dfa.byte_classes().alphabet_len()) * MATCH_STEPS)?;
+            state = dfa.next_state(cache, state, byte).expect(NEVER_CLEARED);
+        }
+        // A state shows a match one byte late.
+        if !state.is_tagged() {
+            state = dfa.next_eoi_state(cache, state).expect(NEVER_CLEARED);
+        }
+        Ok((!state.is_quit()).then(|| state.is_match()))
     }
 }
 

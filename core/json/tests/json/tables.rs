@@ -149,10 +149,10 @@ fn a_pattern_has_fixed_matches() {
 #[test]
 fn a_pattern_has_fixed_steps() {
     check(
-        r"ab|c -> 77458
-        ^(a+)+$ -> 84168
-        \\w\\d\\s\\pL -> 882740
-        (?i)[^\\W]{2,5} -> 6592148",
+        r"ab|c -> 77589
+        ^(a+)+$ -> 84171
+        \\w\\d\\s\\pL -> 886279
+        (?i)[^\\W]{2,5} -> 6595511",
         |pattern| select(&format!("$[?(@=~'{pattern}')]"), r#"["ab","c"]"#).unwrap().1.to_string(),
     );
 }
@@ -164,13 +164,39 @@ fn the_work_of_a_pattern_is_bounded() {
         select(&format!("$[?(@=~'{pattern}')]"), &text).map(|(matches, _)| matches.len())
     };
     assert_eq!(outcome("^(a+)+$", 100_000), Ok(0), "nothing backtracks");
-    assert_eq!(outcome("a{1000}b", 100_000), Err(Limit::Steps));
+    assert_eq!(outcome("a{1000}b", 100_000), Ok(0));
+    assert_eq!(outcome(".{0,100}!", 1_000_000), Ok(1));
+    assert_eq!(outcome("a{5000}b", 100_000), Err(Limit::Steps));
     assert_eq!(outcome(&format!("(?i){}", r"[\\S]".repeat(99)), 0), Err(Limit::Steps));
     assert_eq!(outcome(&"b".repeat(4_096), 0), Ok(0));
     assert_eq!(outcome(&"b".repeat(4_097), 0), Err(Limit::PatternSize));
     let nested = |levels| "(".repeat(levels) + &")".repeat(levels);
     assert_eq!(outcome(&nested(32), 0), Ok(1));
     assert_eq!(outcome(&nested(33), 0), Err(Limit::PatternSyntax));
+}
+
+#[test]
+fn an_ordinary_pattern_costs_about_as_much_as_a_scan() {
+    let addresses: Vec<String> = (0..20_000).map(|n| format!(r#""user{n}@example.com""#)).collect();
+    let text = format!("[{}]", addresses.join(","));
+    let path = "$[?(@=~'^[a-z0-9._-]{1,64}@[a-z0-9.-]{1,255}$')]";
+    let (matches, steps) = select(path, &text).unwrap();
+    assert_eq!(matches, addresses);
+    assert!(steps < 20 * text.len() as u64, "{steps}");
+}
+
+#[test]
+fn a_pattern_that_no_dfa_follows_has_the_same_matches() {
+    let count = |pattern: &str, text: &str| {
+        let found = select(&format!("$[?(@=~'{pattern}')]"), &format!(r#"["{text}"]"#));
+        found.map(|(matches, _)| matches.len())
+    };
+    assert_eq!(count(r"\\bb\\b", "é b"), Ok(1));
+    assert_eq!(count(r"\\bb\\b", "éb"), Ok(0));
+    assert_eq!(count(r"\\bb{1000}", &"é".repeat(50_000)), Err(Limit::PatternWork));
+    let bits = (0..1 << 12).fold(String::new(), |bits, number| bits + &format!("{number:b}"));
+    assert_eq!(count("1[01]{13}x", &format!("{bits}1{}x", "0".repeat(13))), Ok(1));
+    assert_eq!(count("1[01]{13}x", &format!("{bits}1{}x", "0".repeat(14))), Ok(0));
 }
 
 #[test]
