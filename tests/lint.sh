@@ -52,6 +52,9 @@ lint ruff check --no-cache tests/search_libraries
 # The libraries under test are not installed here.
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null --ignore-missing-imports \
     --allow-subclassing-any --untyped-calls-exclude redis tests/search_libraries
+lint ruff check --no-cache tests/src/bin/measure/families
+MYPYPATH=node/python/src PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null \
+    --follow-imports silent tests/src/bin/measure/families/client.py
 lint ruff check --no-cache tests/guide
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
 lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/boot.sh

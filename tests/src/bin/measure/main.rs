@@ -13,6 +13,7 @@ mod elastic;
 mod engines;
 mod eviction;
 mod examples;
+mod families;
 mod first_load;
 mod follow;
 mod harness;
@@ -120,6 +121,9 @@ enum Command {
     /// Compares processor time, throughput and latency with those of redis-server and its like,
     /// or of etcd.
     BesideRedis(beside_redis::BesideRedis),
+    /// Times each family of commands at two sizes, beside redis-server, and through each protocol
+    /// and client. It needs Python with urllib3.
+    Families(families::Families),
     /// Measures commands through TLS, a password and the proxy of `init`. It needs `haproxy`.
     Proxied(proxied::Proxied),
     /// Counts the instructions of the main loads against a baseline. It needs `valgrind`.
@@ -193,6 +197,7 @@ impl Command {
             | Self::Regions(regions::Regions { program, .. })
             | Self::VersusSentinel(versus::VersusSentinel { program, .. })
             | Self::BesideRedis(beside_redis::BesideRedis { program, .. })
+            | Self::Families(families::Families { program, .. })
             | Self::FirstLoad(first_load::FirstLoad { program, .. })
             | Self::Proxied(proxied::Proxied { program, .. })
             | Self::Instructions(instructions::Instructions { program, .. })
@@ -266,6 +271,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Slips(table) => table.run(),
         Command::OneSlip(cell) => cell.run(),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
+        Command::Families(loads) => loads.run(),
         Command::Proxied(arguments) => proxied::run(&arguments),
         Command::Instructions(arguments) => instructions::run(&arguments),
         Command::Copies(arguments) => copies::run(&arguments),
