@@ -265,8 +265,8 @@ pub struct Limits {
     /// outside of turns.
     pub steps: usize,
     /// Items that the writes of a turn may visit: at most a few milliseconds, while a snapshot
-    /// shares their pages. Further writes wait for the next turn. A write that is too long even for
-    /// a turn of its own runs outside of turns. Two kilobytes count as an item.
+    /// shares their pages. Further writes wait for the next turn. Two kilobytes count as an item.
+    /// See also [`Limits::lone_write_steps`].
     pub write_steps: usize,
     /// Steps of a script, after which it ends and its writes are undone: a few seconds. Nodes may
     /// differ: the node of the client writes its own into the command.
@@ -284,6 +284,14 @@ pub struct Limits {
     /// Whether the driver knows [`crate::DiskBatch::shared`]. Then an entry of a quarter of
     /// `entry_bytes` or more reaches the disk without a copy.
     pub shares_entries: bool,
+}
+
+impl Limits {
+    /// Items that a write may visit in a turn of its own: a few milliseconds, if it builds a sorted
+    /// set of them. A longer write runs outside of turns.
+    pub fn lone_write_steps(&self) -> usize {
+        self.write_steps.max(self.steps / 4)
+    }
 }
 
 impl Default for Limits {

@@ -11,6 +11,7 @@ use crate::command::scan::Filter;
 use crate::command::scope::Scope;
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{Argument, Spec};
+use crate::command::strings::put_text;
 use crate::command::texts;
 use crate::ids::Keyspace;
 use crate::resp::{Args, Proto, Reply};
@@ -162,7 +163,7 @@ fn put(change: &Change<'_>, proto: Proto, out: &mut Vec<u8>) {
     });
     reply.bulk(change.key.name);
     match change.value {
-        Some(value) => reply.bulk(value),
+        Some(value) => put_text(value, &mut reply),
         None => reply.null(),
     }
     reply.integer(change.expires_at.map_or(-1, |at| at.0.cast_signed()));

@@ -14,26 +14,24 @@
 //! | 4 | length of the key |
 //! | 4 | length of the value; all ones if it is not kept |
 //!
-//! and then the key and the value. Numbers are little-endian. Records stay in memory. A value that
-//! is one block of the store is shared with it: its length field has the top bit, and its number
-//! among the blocks of the chunk.
+//! and then the key and the value. Numbers are little-endian. Records stay in memory. A long value
+//! shares its blocks with the store, so a change of a few bytes copies only one block. Its length
+//! field has the top bit, and its number among the long values of the chunk.
 
 use alloc::collections::VecDeque;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::store::text::Block;
-use crate::store::{Content, KeySet, Text, Type, Version};
+use crate::store::{Blocks, Content, KeySet, Text, Type, Version};
 use crate::time::WallTime;
 
 /// The memory is divided into this many chunks.
 const CHUNKS: usize = 8;
 /// Values larger than a chunk divided by this are not kept.
 const VALUE_PART: usize = 4;
-/// Values larger than this are never kept, because a turn would have to copy them.
+/// Values larger than this are never kept, because a turn would have to copy them for a watcher.
 const VALUE_MOST: usize = 256 << 10;
 /// The length field of a value that is not kept.
 const NO_VALUE: u32 = u32::MAX;
@@ -81,7 +79,7 @@ pub struct Change<'a> {
     /// The changed key.
     pub key: Key<'a>,
     /// The new value, if it was set and is small enough to be kept.
-    pub value: Option<&'a [u8]>,
+    pub value: Option<Text<'a>>,
     /// When the key expires, if it exists and has an expiry.
     pub expires_at: Option<WallTime>,
 }
@@ -107,8 +105,8 @@ pub struct Changes {
 #[derive(Debug)]
 struct Chunk {
     records: Vec<u8>,
-    blocks: Vec<Arc<Block>>,
-    /// The bytes that it may hold, and those of its blocks.
+    long_values: Vec<Blocks>,
+    /// The bytes that it may hold, and those of its long values.
     room: usize,
     shared: usize,
     /// The version of the last record.
@@ -122,7 +120,7 @@ impl Chunk {
     fn records_after(&self, after: Version) -> Records<'_> {
         let passed = &self.marks[..self.marks.partition_point(|(version, _)| *version <= after)];
         let place = passed.last().map_or(0, |(_, place)| *place);
-        Records(Reader::new(&self.records[place..]), &self.blocks)
+        Records(Reader::new(&self.records[place..]), &self.long_values)
     }
 }
 
@@ -156,9 +154,7 @@ impl Changes {
     /// Adds the changes of another history, which began where this one ends.
     pub(super) fn append(&mut self, other: &Self) {
         match other.since(self.last()) {
-            Some(changes) => {
-                changes.for_each(|change| self.put(change, change.value.map(Text::Whole)));
-            }
+            Some(changes) => changes.for_each(|change| self.note(change)),
             None => self.forget_all(other.last),
         }
     }
@@ -192,10 +188,14 @@ impl Changes {
         self.most > 0
     }
 
-    /// Adds a change that has no value.
-    #[inline]
+    /// Adds a change.
+    #[inline(always)]
     pub(super) fn note(&mut self, change: Change<'_>) {
-        self.put(change, None);
+        match change.value {
+            None => self.put(change, None),
+            Some(Text::Whole(bytes)) => self.put(change, Some(bytes)),
+            Some(Text::Blocks(blocks)) => self.note_blocks(change, blocks),
+        }
     }
 
     /// Adds a change of a value.
@@ -210,7 +210,7 @@ impl Changes {
         match content {
             Content::Text(text) => {
                 let kind = ChangeKind::Set;
-                self.put(Change { version, kind, key, value: None, expires_at }, Some(text));
+                self.note(Change { version, kind, key, value: Some(text), expires_at });
             }
             Content::Items(items) => self.note_edit(key, items.value_type(), expires_at, version),
         }
@@ -225,43 +225,33 @@ impl Changes {
         version: Version,
     ) {
         let kind = ChangeKind::Edited;
-        let value = Text::Whole(collection.name().as_bytes());
-        self.put(Change { version, kind, key, value: None, expires_at }, Some(value));
+        let value = Some(Text::Whole(collection.name().as_bytes()));
+        self.note(Change { version, kind, key, value, expires_at });
     }
 
-    /// Adds a string that consists of one block.
-    pub(super) fn note_block(
-        &mut self,
-        key: Key<'_>,
-        block: &Arc<Block>,
-        expires_at: Option<WallTime>,
-        version: Version,
-    ) {
-        let change = Change { version, kind: ChangeKind::Set, key, value: None, expires_at };
-        let length = block.stored().1.len();
+    /// Adds a change whose value has these blocks.
+    #[inline(never)]
+    pub(super) fn note_blocks(&mut self, change: Change<'_>, blocks: &Blocks) {
+        let length = blocks.text().len();
         if !self.keeps(length) {
-            return self.note(change);
+            return self.put(change, None);
         }
         let Some(chunk) = self.chunk_for(&change, length) else { return };
-        chunk.records.extend_from_slice(&header(&change, SHARED | chunk.blocks.len() as u32));
-        chunk.records.extend_from_slice(key.name);
-        chunk.blocks.push(Arc::clone(block));
+        let number = chunk.long_values.len() as u32;
+        chunk.records.extend_from_slice(&header(&change, SHARED | number));
+        chunk.records.extend_from_slice(change.key.name);
+        chunk.long_values.push(blocks.clone());
         chunk.shared += length;
     }
 
     #[inline(always)]
-    fn put(&mut self, change: Change<'_>, value: Option<Text<'_>>) {
+    fn put(&mut self, change: Change<'_>, value: Option<&[u8]>) {
         let value = value.filter(|value| self.keeps(value.len()));
-        let Some(chunk) = self.chunk_for(&change, value.map_or(0, Text::len)) else { return };
-        chunk
-            .records
-            .extend_from_slice(&header(&change, value.map_or(NO_VALUE, |it| it.len() as u32)));
+        let Some(chunk) = self.chunk_for(&change, value.map_or(0, <[u8]>::len)) else { return };
+        let length = value.map_or(NO_VALUE, |value| value.len() as u32);
+        chunk.records.extend_from_slice(&header(&change, length));
         chunk.records.extend_from_slice(change.key.name);
-        match value {
-            None => {}
-            Some(Text::Whole(bytes)) => chunk.records.extend_from_slice(bytes),
-            Some(text) => text.pieces().for_each(|piece| chunk.records.extend_from_slice(piece)),
-        }
+        chunk.records.extend_from_slice(value.unwrap_or_default());
     }
 
     /// Whether a value of this length is kept.
@@ -313,7 +303,7 @@ impl Changes {
         while let Some(chunk) = self.chunks.back_mut().filter(|it| it.last == version) {
             chunk.marks.retain(|(marked, _)| *marked < version);
             let (mut last, mut end) = chunk.marks.last().copied().unwrap_or_default();
-            let mut records = Records(Reader::new(&chunk.records[end..]), &chunk.blocks);
+            let mut records = Records(Reader::new(&chunk.records[end..]), &chunk.long_values);
             while let Some(change) = records.next().filter(|it| it.version < version) {
                 last = change.version;
                 end = chunk.records.len() - records.0.len();
@@ -334,8 +324,8 @@ impl Changes {
         records.shrink_to(room);
         // Full size at once: growing step by step would allocate and copy repeatedly.
         records.reserve_exact(room);
-        let (blocks, shared, marks) = Default::default();
-        self.chunks.push_back(Chunk { records, blocks, room, shared, last: self.last, marks });
+        let (long_values, shared, marks) = Default::default();
+        self.chunks.push_back(Chunk { records, long_values, room, shared, last: self.last, marks });
     }
 
     /// Drops the oldest chunks until the others fit. Returns the buffer of the last one dropped.
@@ -365,7 +355,7 @@ fn header(change: &Change<'_>, length: u32) -> [u8; HEADER] {
 }
 
 /// Reads the records of a chunk.
-struct Records<'a>(Reader<'a>, &'a [Arc<Block>]);
+struct Records<'a>(Reader<'a>, &'a [Blocks]);
 
 impl<'a> Iterator for Records<'a> {
     type Item = Change<'a>;
@@ -375,7 +365,7 @@ impl<'a> Iterator for Records<'a> {
     }
 }
 
-fn take<'a>(reader: &mut Reader<'a>, blocks: &'a [Arc<Block>]) -> Result<Change<'a>, Malformed> {
+fn take<'a>(reader: &mut Reader<'a>, long_values: &'a [Blocks]) -> Result<Change<'a>, Malformed> {
     let version = Version(reader.u64()?);
     let kind = *KINDS.get(usize::from(reader.u8()?)).ok_or(Malformed)?;
     let keyspace = Keyspace(reader.u8()?);
@@ -385,8 +375,8 @@ fn take<'a>(reader: &mut Reader<'a>, blocks: &'a [Arc<Block>]) -> Result<Change<
     let key = Key { keyspace, name: reader.take(key_len as usize)? };
     let value = match value_len {
         NO_VALUE => None,
-        SHARED.. => Some(blocks[(value_len - SHARED) as usize].stored().1),
-        len => Some(reader.take(len as usize)?),
+        SHARED.. => Some(long_values[(value_len - SHARED) as usize].text()),
+        len => Some(Text::Whole(reader.take(len as usize)?)),
     };
     let expires_at = (deadline != NEVER).then_some(WallTime(deadline));
     Ok(Change { version, kind, key, value, expires_at })
@@ -399,12 +389,12 @@ mod tests {
     fn set<'a>(version: u64, name: &'a [u8], value: &'a [u8]) -> Change<'a> {
         let key = Key { keyspace: Keyspace(3), name };
         let kind = ChangeKind::Set;
-        let value = Some(value);
+        let value = Some(Text::Whole(value));
         Change { version: Version(version), kind, key, value, expires_at: Some(WallTime(7)) }
     }
 
     fn note(changes: &mut Changes, change: Change<'_>) {
-        let value = Content::Text(Text::Whole(change.value.expect("it was set")));
+        let value = Content::Text(change.value.expect("it was set"));
         changes.note_content(change.key, value, change.expires_at, change.version);
     }
 
@@ -464,8 +454,26 @@ mod tests {
         note(&mut changes, set(1, b"k", &value[1..]));
         note(&mut changes, set(2, b"k", &value));
         let found = changes.since(Version(0)).expect("both are remembered");
-        let lengths: Vec<_> = found.map(|change| change.value.map(<[u8]>::len)).collect();
+        let lengths: Vec<_> = found.map(|change| change.value.map(Text::len)).collect();
         assert_eq!(lengths, [Some(VALUE_MOST), None]);
+    }
+
+    #[test]
+    fn each_change_of_a_long_string_keeps_its_own_value_without_a_copy() {
+        let mut changes = Changes::begin(1 << 25, Version(0));
+        let mut model = alloc::vec![b'v'; 100_000];
+        let mut blocks = Text::Whole(&model).to_blocks();
+        let mut values = Vec::new();
+        for number in 1..=20 {
+            let at = 4_999 * number as usize;
+            model[at] = b'w';
+            blocks.splice(at, b"w");
+            changes.note(Change { value: Some(blocks.text()), ..set(number, b"k", b"") });
+            values.push(Some(model.clone()));
+        }
+        let found = changes.since(Version(0)).expect("all are remembered");
+        assert!(found.map(|change| change.value.map(Text::to_vec)).eq(values));
+        assert_eq!(changes.chunks[0].records.len(), 20 * (HEADER + 1));
     }
 
     #[test]

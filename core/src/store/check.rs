@@ -8,7 +8,7 @@ use crate::store::deadline::Deadline;
 use crate::store::segment::{Footprint, Segment};
 use crate::store::slots::prefix;
 use crate::store::table::Table;
-use crate::store::{Content, Store, Type, Version};
+use crate::store::{Content, Store, Text, Type, Version};
 
 impl Store {
     /// The digest, recomputed from all entries.
@@ -67,8 +67,10 @@ impl Store {
             let current = now.map(|value| (value.version, value.expires_at));
             let other_value = change.value.is_some_and(|remembered| {
                 now.is_none_or(|current| match current.content {
-                    Content::Text(text) => text != remembered.into(),
-                    Content::Items(items) => items.value_type().name().as_bytes() != remembered,
+                    Content::Text(text) => text != remembered,
+                    Content::Items(items) => {
+                        Text::Whole(items.value_type().name().as_bytes()) != remembered
+                    }
                 })
             });
             if remembered != current || other_value {

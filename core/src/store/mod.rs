@@ -21,6 +21,7 @@ mod journal;
 mod keyspace_snapshot;
 mod large;
 mod locks;
+mod memo;
 mod offset;
 mod order;
 mod part;
@@ -186,6 +187,7 @@ pub struct Store {
     flushes: flushes::Flushes,
     indexes: index::Indexes,
     journal: Option<journal::Journal>,
+    memo: memo::Memo,
     /// The table that [`Store::verify`] is reading.
     verifying: usize,
     /// State between two chunks of a snapshot that is being loaded.
@@ -236,6 +238,7 @@ impl Store {
             flushes: flushes::Flushes::default(),
             indexes: index::Indexes::default(),
             journal: None,
+            memo: memo::Memo::default(),
             verifying: 0,
             loading: snapshot::Loading::default(),
             shadows: Vec::new(),
@@ -293,24 +296,18 @@ impl Store {
         let deadline = Deadline::new(expires_at);
         self.table_mut(key.keyspace).set(Entry { key: key.name, content, deadline, version });
         if matches!(content, Content::Text(text) if key.name.len() + text.len() > INLINE_MOST) {
-            return self.note_long_string(key, content, deadline.time(), version);
+            return self.note_long_string(key, deadline.time(), version);
         }
         self.changes.note_content(key, content, deadline.time(), version);
     }
 
-    /// The history of changes shares a string of one block with its key.
-    fn note_long_string(
-        &mut self,
-        key: Key<'_>,
-        content: Content<'_>,
-        expires_at: Option<WallTime>,
-        version: Version,
-    ) {
+    /// The history of changes shares the blocks of a string with its key.
+    fn note_long_string(&mut self, key: Key<'_>, expires_at: Option<WallTime>, version: Version) {
         let body = self.tables[usize::from(key.keyspace.0)].large_body(key.name);
-        match body.and_then(Body::only_block) {
-            Some(block) => self.changes.note_block(key, block, expires_at, version),
-            None => self.changes.note_content(key, content, expires_at, version),
-        }
+        let Some(Body::Text(blocks)) = body else { unreachable!("an arena holds no long string") };
+        let value = Some(blocks.text());
+        let change = Change { version, kind: ChangeKind::Set, key, value, expires_at };
+        self.changes.note_blocks(change, blocks);
     }
 
     /// Overwrites part of a value, as SETRANGE does: pads with zeros up to `at` if the value is

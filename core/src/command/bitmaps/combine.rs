@@ -1,8 +1,10 @@
 //! BITOP. It works block by block, and skips the zeros of sparse strings.
 
+use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::command::numbers::length;
 use crate::command::run::{Apply, Done, Keys, Stop};
@@ -76,44 +78,45 @@ impl Operation {
         }
     }
 
-    /// Combines the bytes of all strings from `start` on, as many as `result` has.
-    fn combine(self, first: Text<'_>, others: &[Text<'_>], start: usize, result: &mut [u8]) {
-        let len = result.len();
-        // The bits of the first string. With ONE: the bits that two strings have.
-        let mut aside = vec![0; len];
-        let mut next = vec![0; len];
-        copy(first, start, result);
-        if matches!(self, Self::Diff | Self::Diff1 | Self::AndOr) {
-            result.swap_with_slice(&mut aside);
-        }
+    /// Combines some bytes of all strings.
+    fn combine(self, first: Text<'_>, others: &[Text<'_>], range: &Range<usize>) -> Vec<u8> {
+        let first = bytes_in(first, range);
+        let sets_first_apart = matches!(self, Self::Diff | Self::Diff1 | Self::AndOr);
+        let mut result = if sets_first_apart { vec![0; range.len()] } else { first.to_vec() };
+        let mut twice = vec![0; if self == Self::One { range.len() } else { 0 }];
         for other in others {
-            copy(*other, start, &mut next);
-            if self == Self::One {
-                let both = result.iter().zip(&next).map(|(one, other)| one & other);
-                aside.iter_mut().zip(both).for_each(|(twice, both)| *twice |= both);
-            }
+            let next = bytes_in(*other, range);
+            let both = result.iter().zip(&*next).map(|(one, other)| one & other);
+            twice.iter_mut().zip(both).for_each(|(twice, both)| *twice |= both);
             match self {
-                Self::And => merge(result, &next, |all, next| all & next),
-                Self::Xor => merge(result, &next, |odd, next| odd ^ next),
-                _ => merge(result, &next, |any, next| any | next),
+                Self::And => merge(&mut result, &next, |all, next| all & next),
+                Self::Xor => merge(&mut result, &next, |odd, next| odd ^ next),
+                _ => merge(&mut result, &next, |any, next| any | next),
             }
         }
         match self {
             Self::And | Self::Or | Self::Xor => {}
-            Self::Not => merge(result, &aside, |first, _| !first),
-            Self::Diff => merge(result, &aside, |any, first| first & !any),
-            Self::Diff1 | Self::One => merge(result, &aside, |any, unwanted| any & !unwanted),
-            Self::AndOr => merge(result, &aside, |any, first| any & first),
+            Self::Not => merge(&mut result, &first, |_, first| !first),
+            Self::Diff => merge(&mut result, &first, |any, first| first & !any),
+            Self::Diff1 => merge(&mut result, &first, |any, first| any & !first),
+            Self::AndOr => merge(&mut result, &first, |any, first| any & first),
+            Self::One => merge(&mut result, &twice, |any, twice| any & !twice),
         }
+        result
     }
 }
 
-/// Fills `to` with the bytes of a string from `start` on, and with zeros behind its end.
-fn copy(text: Text<'_>, start: usize, to: &mut [u8]) {
-    to.fill(0);
-    for (at, run) in text.runs(start, start + to.len()) {
-        to[at - start..][..run.len()].copy_from_slice(run);
+/// Some bytes of a string, with zeros behind its end. They are a copy unless they are contiguous.
+fn bytes_in<'s>(text: Text<'s>, range: &Range<usize>) -> Cow<'s, [u8]> {
+    let first = text.range(range.start, range.end).next();
+    if let Some(whole) = first.filter(|piece| piece.len() == range.len()) {
+        return whole.into();
     }
+    let mut bytes = vec![0; range.len()];
+    for (at, run) in text.runs(range.start, range.end) {
+        bytes[at - range.start..][..run.len()].copy_from_slice(run);
+    }
+    bytes.into()
 }
 
 fn merge(into: &mut [u8], from: &[u8], merged: impl Fn(u8, u8) -> u8) {
@@ -155,14 +158,12 @@ fn result_of(
     keys.afford((len / STEP_BYTES).saturating_mul(1 + others.len()))?;
     keys.budget.claim(len / Text::WHOLE_MOST * 8)?;
     let mut result = Blocks::sparse();
-    let mut block = Vec::new();
     for start in (0..len).step_by(Text::WHOLE_MOST) {
         let end = len.min(start + Text::WHOLE_MOST);
         let has_bits = |text: &Text<'_>| text.runs(start, end).next().is_some();
         if end == len || operation == Operation::Not || others.iter().chain([&first]).any(has_bits)
         {
-            block.resize(end - start, 0);
-            operation.combine(first, &others, start, &mut block);
+            let block = operation.combine(first, &others, &(start..end));
             if end == len || block.iter().any(|byte| *byte != 0) {
                 keys.budget.claim(block.len())?;
                 result.splice(start, &block);

@@ -208,10 +208,24 @@ fn bitcount<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
     Ok(())
 }
 
+/// Not every processor counts bits by itself. So adders first turn seven words into three, whose
+/// bits count once, twice and four times (Harley and Seal).
 fn count_ones(bytes: &[u8]) -> u64 {
-    let (words, rest) = bytes.as_chunks();
-    let words = words.iter().map(|word| u64::from_ne_bytes(*word));
-    words.chain(rest.iter().map(|byte| u64::from(*byte))).map(|it| u64::from(it.count_ones())).sum()
+    let add = |a: u64, b: u64, c: u64| (a ^ b ^ c, a & b | (a ^ b) & c);
+    let words = bytes.as_chunks().0;
+    let len = words.len() / 7;
+    let parts: [_; 7] = core::array::from_fn(|part| &words[part * len..][..len]);
+    let of_seven = |at: usize| {
+        let word = |part: usize| u64::from_ne_bytes(parts[part][at]);
+        let (first, first_carry) = add(word(0), word(1), word(2));
+        let (second, second_carry) = add(word(3), word(4), word(5));
+        let (ones, carry) = add(first, second, word(6));
+        let (twos, fours) = add(first_carry, second_carry, carry);
+        let [ones, twos, fours] = [ones, twos, fours].map(|bits| u64::from(bits.count_ones()));
+        ones + 2 * twos + 4 * fours
+    };
+    let rest = bytes[7 * 8 * len..].iter().map(|byte| u64::from(byte.count_ones()));
+    (0..len).map(of_seven).sum::<u64>() + rest.sum::<u64>()
 }
 
 /// BITPOS key bit [start [end [BYTE | BIT]]].

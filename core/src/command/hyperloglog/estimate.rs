@@ -20,12 +20,15 @@ pub(super) fn register_of(element: &[u8]) -> (usize, u8) {
 /// The estimated number of elements, from the ranks of all registers.
 #[expect(clippy::cast_precision_loss, reason = "the number of registers is small")]
 pub(super) fn estimate(ranks: &[u8]) -> i64 {
-    let mut counts = [0_u32; 64];
-    for rank in ranks {
-        counts[usize::from(*rank)] += 1;
+    // Most ranks are equal. With one table, each increment would wait for the one before it.
+    let mut tables = [[0_u32; 64]; 8];
+    for ranks in ranks.as_chunks::<8>().0 {
+        for (counts, rank) in tables.iter_mut().zip(ranks) {
+            counts[usize::from(rank % 64)] += 1;
+        }
     }
     let all = REGISTERS as f64;
-    let count = |rank: usize| f64::from(counts[rank]);
+    let count = |rank: usize| f64::from(tables.iter().map(|counts| counts[rank]).sum::<u32>());
     let highest = all * tau((all - count(RANK_MOST)) / all);
     let middle = (1..RANK_MOST).rev().fold(highest, |sum, rank| f64::midpoint(sum, count(rank)));
     let alpha = 0.5 / core::f64::consts::LN_2;

@@ -1,7 +1,8 @@
 //! Estimates of the number of different elements: PFADD, PFCOUNT and PFMERGE.
 //!
 //! The value is a string with the bytes that Redis documents, so it can travel between both.
-//! Redis's PFCOUNT stores its result in that string. Here it is a read, and changes nothing.
+//! Redis's PFCOUNT stores its result in that string. Here it is a read, and the store keeps the
+//! result aside.
 
 mod estimate;
 mod sketch;
@@ -69,7 +70,7 @@ const MERGE_STEPS: usize = 32;
 const RAISE_STEPS: usize = 4;
 
 /// The value of a key, if it exists.
-fn sketch_of(value: Option<Value<'_>>) -> Result<Option<Sketch>, Stop<'static>> {
+fn sketch_of(value: Option<Value<'_>>) -> Result<Option<Sketch<'_>>, Stop<'static>> {
     value.map(|value| Ok(Sketch::parse(value.text()?)?)).transpose()
 }
 
@@ -84,7 +85,7 @@ fn pfadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
         changed |= sketch.raise(register, rank)?;
     }
     if changed {
-        store(sketch, args.at(1), &mut keys)?;
+        store(&sketch.into_changed_bytes(), args.at(1), &mut keys)?;
     }
     reply.integer(changed.into());
     Ok(())
@@ -93,16 +94,28 @@ fn pfadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
 /// PFCOUNT key [key ...].
 fn pfcount<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     view.afford(args.len() * MERGE_STEPS)?;
+    if args.len() == 2 {
+        return count_one(args.at(1), view, reply);
+    }
     let mut ranks = vec![0; REGISTERS];
     for name in args.iter().skip(1) {
-        let Some(sketch) = sketch_of(view.look(name)?)? else { continue };
-        if let Some(count) = sketch.cached().filter(|_| args.len() == 2) {
-            reply.count(count);
-            return Ok(());
+        if let Some(sketch) = sketch_of(view.look(name)?)? {
+            sketch.merge_into(&mut ranks)?;
         }
-        sketch.merge_into(&mut ranks)?;
     }
     reply.integer(estimate(&ranks));
+    Ok(())
+}
+
+/// The count of one key is often read more often than it changes.
+fn count_one(name: &[u8], view: &View<'_>, reply: &mut Reply<'_>) -> Done<'static> {
+    let sketch = sketch_of(view.look(name)?)?.unwrap_or_default();
+    if let Some(count) = sketch.cached() {
+        reply.count(count);
+        return Ok(());
+    }
+    let count = || sketch.ranks().map(|ranks| estimate(&ranks));
+    reply.integer(view.store.memoized(sketch.bytes(), count)?);
     Ok(())
 }
 
@@ -119,26 +132,25 @@ fn pfmerge<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
         }
     }
     let mut merged = sketch_of(keys.get(args.at(1)))?.unwrap_or_default();
-    let raised: Vec<_> = ranks.into_iter().enumerate().filter(|(_, rank)| *rank > 0).collect();
     if is_dense {
-        merged.make_dense()?;
+        merged.set_dense(&ranks);
     } else {
+        let raised: Vec<_> = ranks.into_iter().enumerate().filter(|(_, rank)| *rank > 0).collect();
         keys.afford(raised.len() * RAISE_STEPS)?;
+        for (register, rank) in raised {
+            merged.raise(register, rank)?;
+        }
     }
-    for (register, rank) in raised {
-        merged.raise(register, rank)?;
-    }
-    store(merged, args.at(1), &mut keys)?;
+    store(&merged.into_changed_bytes(), args.at(1), &mut keys)?;
     reply.ok();
     Ok(())
 }
 
 /// Sets a key, which keeps its deadline. It claims the bytes by which its value grows.
-fn store(sketch: Sketch, name: &[u8], keys: &mut Keys<'_>) -> Done<'static> {
-    let bytes = sketch.into_changed_bytes();
+fn store(bytes: &[u8], name: &[u8], keys: &mut Keys<'_>) -> Done<'static> {
     let old = keys.get(name);
     let (len, deadline) = old.map_or((0, None), |old| (old.content.bytes(), old.expires_at));
     keys.budget.claim(bytes.len().saturating_sub(len))?;
-    keys.set(name, &bytes, deadline);
+    keys.set(name, bytes, deadline);
     Ok(())
 }

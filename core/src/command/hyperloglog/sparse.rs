@@ -9,10 +9,11 @@
 //! Each number is stored less one. Equal registers have several encodings. A change splits and
 //! joins the same runs as in Redis, so the same commands give the same bytes.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use crate::command::hyperloglog::estimate::REGISTERS;
-use crate::command::hyperloglog::sketch::CORRUPTED;
+use crate::command::hyperloglog::sketch::{CORRUPTED, HEADER};
 
 /// Bytes of the longest valid encoding.
 pub(super) const LONGEST: usize = 2 * REGISTERS;
@@ -66,11 +67,9 @@ impl Run {
     }
 }
 
-/// Registers that are all 0.
-pub(super) fn empty() -> Vec<u8> {
-    let mut bytes = Vec::new();
-    Run { rank: 0, len: REGISTERS }.put(&mut bytes);
-    bytes
+/// Appends registers that are all 0.
+pub(super) fn put_empty(bytes: &mut Vec<u8>) {
+    Run { rank: 0, len: REGISTERS }.put(bytes);
 }
 
 /// Raises each of `ranks` to that of its register. The runs must cover exactly all registers.
@@ -89,9 +88,9 @@ pub(super) fn merge_into(mut bytes: &[u8], mut ranks: &mut [u8]) -> Result<(), &
     if ranks.is_empty() { Ok(()) } else { Err(CORRUPTED) }
 }
 
-/// Raises a register to a rank, unless the bytes would grow beyond `most`.
+/// Raises a register of a whole value to a rank, unless its bytes would grow beyond `most`.
 pub(super) fn raise(
-    bytes: &mut Vec<u8>,
+    bytes: &mut Cow<'_, [u8]>,
     register: usize,
     rank: u8,
     most: usize,
@@ -99,8 +98,8 @@ pub(super) fn raise(
     if rank > RANK_MOST {
         return Ok(Raised::OnlyIfDense);
     }
-    let mut previous = 0;
-    let mut at = 0;
+    let mut previous = HEADER;
+    let mut at = HEADER;
     let mut within = register;
     let (run, size) = loop {
         let (run, size) = Run::take(&bytes[at..]).ok_or(CORRUPTED)?;
@@ -123,6 +122,7 @@ pub(super) fn raise(
     if split.len() > size && bytes.len() + split.len() - size > most {
         return Ok(Raised::OnlyIfDense);
     }
+    let bytes = bytes.to_mut();
     bytes.splice(at..at + size, split);
     join(bytes, previous);
     Ok(Raised::Yes)

@@ -450,8 +450,25 @@ impl Replica {
                 let origin = receivers.origin(outbox, context);
                 self.apply_script(operation, reply, origin, context)
             }
+            Applied::Long if applying.steps < context.config.limits.lone_write_steps() => {
+                self.apply_alone(operation, reply, receivers, outbox, context)
+            }
             applied => applied,
         }
+    }
+
+    /// Gives a write a longer turn for itself. That is cheaper than another thread.
+    #[inline(never)]
+    fn apply_alone(
+        &mut self,
+        mut operation: NextOperation<'_>,
+        reply: &mut Bounded<'_>,
+        receivers: Receivers<'_>,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) -> Applied {
+        operation.applying.steps = context.config.limits.lone_write_steps();
+        self.apply_operation(operation, reply, receivers, outbox, context)
     }
 
     /// Lets reads look at the store between two operations. They use the same memory for their

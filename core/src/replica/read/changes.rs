@@ -82,8 +82,7 @@ impl Replica {
     ) -> bool {
         // The leader answers long commands.
         let Found::Answer(found, lookups) = self.look(request, None, context) else { return false };
-        context.answer_read(self.base.id, request.origin, &found, lookups);
-        *context.scratch = found;
+        context.answer_read_from_scratch(self.base.id, request.origin, found, lookups);
         true
     }
 }

@@ -134,17 +134,22 @@ impl Block {
         if self.is_sparse || self.bytes.len() < BLOCK {
             return None;
         }
-        let placed = (0_u16..).step_by(WORD).zip(self.bytes.as_chunks::<WORD>().0);
-        let words = placed.filter(|(_, word)| **word != [0; WORD]);
-        let count = words.clone().take(SPARSE_MOST + 1).count();
-        (count <= SPARSE_MOST).then(|| {
-            let mut bytes = Vec::with_capacity(count * size_of::<PlacedWord>());
-            for (place, word) in words.take(count) {
-                bytes.extend_from_slice(&place.to_le_bytes());
-                bytes.extend_from_slice(word);
+        let words = self.bytes.as_chunks::<WORD>().0;
+        let is_set = |word: &[u8; WORD]| u64::from_ne_bytes(*word) != 0;
+        let mut count = 0;
+        // Within a part, the count gets vector instructions.
+        for part in words.chunks(SPARSE_MOST + 1) {
+            count += part.iter().filter(|word| is_set(word)).count();
+            if count > SPARSE_MOST {
+                return None;
             }
-            Self { bytes, is_sparse: true, hash: self.hash }
-        })
+        }
+        let mut bytes = Vec::with_capacity(count * size_of::<PlacedWord>());
+        for (number, word) in words.iter().enumerate().filter(|(_, word)| is_set(word)) {
+            bytes.extend_from_slice(&((number * WORD) as u16).to_le_bytes());
+            bytes.extend_from_slice(word);
+        }
+        Some(Self { bytes, is_sparse: true, hash: self.hash })
     }
 
     /// Makes the block dense.

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use driftless_core::resp::{Value, decode};
-use driftless_core::store::{Change, ChangeKind, Store, Version};
+use driftless_core::store::{Change, ChangeKind, Store, Text, Version};
 use driftless_core::{Index, Keyspace, NodeId, PartitionId};
 
 use crate::check::resp;
@@ -162,7 +162,8 @@ fn encoded(change: &Change<'_>) -> Vec<u8> {
     let ends = change.expires_at.map_or(-1, |at| at.0.cast_signed());
     let head = format!("*5\r\n:{}\r\n${}\r\n{kind}\r\n", change.version.0, kind.len());
     let mut bytes = head.into_bytes();
-    for part in [Some(change.key.name), change.value] {
+    let value = change.value.map(Text::to_vec);
+    for part in [Some(change.key.name), value.as_deref()] {
         let length = part.map_or(-1, |part| part.len() as i64);
         bytes.extend_from_slice(format!("${length}\r\n").as_bytes());
         if let Some(part) = part {
@@ -176,7 +177,7 @@ fn encoded(change: &Change<'_>) -> Vec<u8> {
 fn show(change: &Change<'_>) -> String {
     let Change { kind, version, key, value, expires_at, .. } = change;
     let key = show_bytes(key.name);
-    let value = value.map_or("nil".into(), show_bytes);
+    let value = value.map_or("nil".into(), |value| show_bytes(&value.to_vec()));
     let until = expires_at.map_or_default(|at| format!(" until {}", at.0));
     format!("`{kind:?} of {key} to {value}{until}` in version {}", version.0)
 }
