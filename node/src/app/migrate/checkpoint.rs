@@ -61,6 +61,9 @@ pub(super) struct Checkpoint {
     /// By shard, the keys that wait for a copy.
     #[serde(default)]
     pub(super) stale: BTreeMap<usize, StaleKeys>,
+    /// By shard, the own name of the index that the command at its position drops.
+    #[serde(default)]
+    pub(super) dropping: BTreeMap<usize, Vec<u8>>,
 }
 
 /// Keys that lack writes of the stream.

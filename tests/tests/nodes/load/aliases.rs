@@ -142,6 +142,41 @@ fn a_follower_takes_them_from_the_snapshot_and_the_stream() {
 }
 
 #[test]
+fn a_follower_drops_through_an_alias_and_a_repeated_drop_stays_with_its_index() {
+    let primary = Primary::start();
+    let node = Node::start();
+    let follow = ["follow", &primary.address];
+    let before = arrays(&[
+        "SELECT 0",
+        "FT._CREATEIFNX books PREFIX 1 old: SCHEMA n NUMERIC",
+        "FT._CREATEIFNX next PREFIX 1 new: SCHEMA n NUMERIC",
+        "FT._ALIASADDIFNX books next",
+        "HSET old:1 n 1",
+        "HSET new:1 n 1",
+        "MULTI",
+    ]);
+    // Until the transaction ends, the checkpoint stays before this command.
+    let removal = arrays(&["FT._DROPINDEXIFX books DD"]);
+    let follower = Tool::start(&node, &follow);
+    let sample = super::follow::snapshot("valkey-9.1.rdb");
+    let _link = primary.serve("PSYNC ? -1", &[&sample, &before, &removal]);
+    wait_for(&node, "ft.search books * nocontent", "1 new:1");
+    wait_for(&node, "exists old:1", "0");
+    drop(follower);
+
+    let _follower = Tool::start(&node, &follow);
+    let request = format!("PSYNC one {}", before.len() + 1);
+    let rest = arrays(&["SET repeated 1", "EXEC"]);
+    let mut link = primary.serve(&request, &[b"+CONTINUE two\r\n", &removal, &rest]);
+    wait_for(&node, "get repeated", "1");
+    assert_eq!(node.ask("ft.search books * nocontent"), "1 new:1");
+
+    link.write_all(&removal).expect("the follower reads");
+    wait_for(&node, "ft._list", "");
+    assert_eq!(node.ask("exists new:1"), "0");
+}
+
+#[test]
 fn a_scan_mirrors_them_and_compare_finds_their_differences() {
     let source = Hosted::start(&[]);
     let node = Node::start();

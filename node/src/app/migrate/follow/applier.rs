@@ -291,7 +291,9 @@ impl Applier {
                     indexes::keep_only(&[], target)?;
                 }
             }
-            Step::Index(change) => indexes::apply(&change, &self.shard, self.keyspace, target)?,
+            Step::Index(change) => {
+                indexes::apply(&change, (self.at, &self.shard), self.keyspace, target)?;
+            }
             Step::Shared(words) => share(&words, target)?,
         }
         if let Some((_, offset)) = &mut self.reached {

@@ -32,10 +32,11 @@ impl Warnings {
     }
 }
 
-/// Applies a command of a shard's stream, which has selected a keyspace.
+/// Applies a command of a shard's stream, which has selected a keyspace. The checkpoint has the
+/// shard at the place `at`, and stands right before the command.
 pub(super) fn apply(
     change: &Change,
-    shard: &Shard,
+    (at, shard): (usize, &Shard),
     keyspace: u64,
     target: &mut Target,
 ) -> io::Result<()> {
@@ -51,27 +52,13 @@ pub(super) fn apply(
         Change::Extend { name, .. } if is_lost(name, target) => Ok(()),
         Change::Extend { name, fields } => {
             let present = target.retry(indexes::list)?.into_known();
-            let old = position_behind(&present, name).map(|at| &present[at]);
+            let old = position_behind(&present, name).map(|found| &present[found]);
             old.map_or(Ok(()), |old| change_to(&old.with_fields(fields), target))
         }
         Change::Spoil(index) => {
             change_to(&Index { name: own_name(&index.name, target)?, ..index.clone() }, target)
         }
-        Change::Drop { name, deletes_keys } => {
-            let own = own_name(name, target)?;
-            // A repeated step can meet an alias that the dropped index has hidden.
-            let is_listed = || listed(shard).is_some_and(|all| named(&all, &own).is_some());
-            if own != *name && (*deletes_keys || is_listed()) {
-                let [name, own] = [name, &own].map(|it| shown(it));
-                let warning = format!(
-                    "the source has dropped \"{name}\", which is an alias of \"{own}\" here. That \
-                     may be another index than the source has meant, so it stays with its keys"
-                );
-                target.warnings.show(warning);
-                return Ok(());
-            }
-            remove(&own, *deletes_keys, target)
-        }
+        Change::Drop { name, deletes_keys } => drop_index(name, *deletes_keys, (at, shard), target),
         Change::Alias { alias, index: Some(name) } => move_alias(alias, name, target),
         Change::Alias { alias, index: None } => remove_alias(alias, target),
         Change::LeftOut(warning) => {
@@ -185,6 +172,32 @@ fn own_name(name: &[u8], target: &mut Target) -> io::Result<Vec<u8>> {
     let present = target.retry(indexes::list)?.into_known();
     let at = position_behind(&present, name).filter(|_| !is_lost(name, target));
     Ok(at.map_or(name, |at| &present[at].name).to_vec())
+}
+
+/// Follows a drop. Redis propagates the name that its client has typed, which may be an alias.
+/// Early releases propagate DD too, while later ones send a DEL for each key.
+fn drop_index(
+    name: &[u8],
+    deletes_keys: bool,
+    (at, shard): (usize, &Shard),
+    target: &mut Target,
+) -> io::Result<()> {
+    // After a restart, the name may lead to an alias that the dropped index has hidden.
+    let noted = target.checkpoint().dropping.get(&at).cloned();
+    let own = noted.map_or_else(|| own_name(name, target), Ok)?;
+    // Each shard sends the drop, and the stream of another one may be far ahead.
+    let may_be_repeated = own != name && target.checkpoint().shards.len() > 1;
+    let is_wanted = || listed(shard).map_or(deletes_keys, |all| named(&all, &own).is_some());
+    if may_be_repeated && is_wanted() {
+        let [name, own] = [name, &own].map(shown);
+        target.warnings.show(format!(
+            "a shard has dropped \"{name}\", which is an alias of \"{own}\" here. It may still have \
+             that index, so the index and its keys stay"
+        ));
+        return Ok(());
+    }
+    target.note_drop(at, &own)?;
+    remove(&own, deletes_keys, target)
 }
 
 /// An index that cannot get an alias is left out from now on.

@@ -180,8 +180,17 @@ impl Target {
 
     /// Changes the list of lost indexes, at once if the target has a checkpoint.
     pub(super) fn note_indexes(&mut self, change: impl FnOnce(&mut LostIndexes)) -> io::Result<()> {
+        self.note_at_once(|checkpoint| change(&mut checkpoint.lost_indexes))
+    }
+
+    /// Notes the index that the next command of a shard drops, until the shard has passed that.
+    pub(super) fn note_drop(&mut self, shard: usize, index: &[u8]) -> io::Result<()> {
+        self.note_at_once(|checkpoint| _ = checkpoint.dropping.insert(shard, index.to_vec()))
+    }
+
+    fn note_at_once(&mut self, change: impl FnOnce(&mut Checkpoint)) -> io::Result<()> {
         let mut next = self.checkpoint.clone();
-        change(&mut next.lost_indexes);
+        change(&mut next);
         if !self.is_stored || next == self.checkpoint {
             self.checkpoint = next;
             return Ok(());
@@ -213,6 +222,9 @@ impl Target {
             self.check_empty()?;
         }
         let mut next = self.checkpoint.clone();
+        if next.position(shard).map(|it| it.offset) != position.map(|it| it.offset) {
+            next.dropping.remove(&shard);
+        }
         next.shards[shard].1 = position.cloned();
         match (self.transact(writes, next)?, writes) {
             (Fate::Applied(errors), _) if errors.is_empty() => Ok(()),
