@@ -9,6 +9,7 @@ use core::ops::{Range, RangeInclusive};
 
 use libm::{asin, cos, sin, sqrt};
 
+use crate::error::{Error, invalid};
 use crate::words::parse_number;
 
 /// The Earth is a sphere with this radius, in meters.
@@ -132,6 +133,19 @@ pub(crate) struct Circle {
 }
 
 impl Circle {
+    /// The circle of a query, whose radius is in some unit.
+    pub(crate) fn checked(center: Point, radius: f64, unit: &[u8]) -> Result<Self, Error> {
+        let unit = meters_in(unit);
+        let unit = unit.ok_or_else(|| invalid!("Invalid GeoFilter unit: use m, km, ft or mi"))?;
+        if !(LONGITUDE.contains(center.longitude) && WHOLE_LATITUDE.contains(center.latitude)) {
+            return Err(invalid!("Invalid GeoFilter lat/lon: the longitude comes first"));
+        }
+        if radius.is_nan() || radius <= 0.0 {
+            return Err(invalid!("Invalid GeoFilter radius: it must be above 0"));
+        }
+        Ok(Self { center, radius: radius * unit })
+    }
+
     pub(crate) fn contains(self, point: Point) -> bool {
         self.center.distance(point) <= self.radius
     }

@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::error::{Error, invalid, quoted, unsupported};
+use crate::globe::{Circle, Point};
 use crate::limits::{LISTED_MAX, QUERY_BYTES_MAX};
 use crate::words::{Words, keyword};
 
@@ -19,6 +20,8 @@ pub struct Request<'a> {
     /// Whether words match only as they are written.
     pub(crate) is_verbatim: bool,
     parameters: BTreeMap<&'a [u8], &'a [u8]>,
+    /// The field and the circle of each GEOFILTER.
+    pub(crate) geo_filters: Vec<(&'a [u8], Circle)>,
     /// `None`: all fields.
     pub(crate) returned: Option<Vec<Returned<'a>>>,
     pub(crate) sort_by: Option<&'a [u8]>,
@@ -53,6 +56,7 @@ impl<'a> Request<'a> {
             dialect: 1,
             is_verbatim: false,
             parameters: BTreeMap::new(),
+            geo_filters: Vec::new(),
             returned: None,
             sort_by: None,
             is_descending: false,
@@ -95,6 +99,13 @@ impl<'a> Request<'a> {
                 self.limit = words.number(option)?;
             }
             "PARAMS" => self.take_parameters(words.list(option, LISTED_MAX)?)?,
+            "GEOFILTER" => {
+                let field = words.value(option)?;
+                let center =
+                    Point { longitude: words.number(option)?, latitude: words.number(option)? };
+                let circle = Circle::checked(center, words.number(option)?, words.value(option)?)?;
+                self.geo_filters.push((field, circle));
+            }
             "DIALECT" => match words.number(option)? {
                 dialect @ (1 | 2) => self.dialect = dialect,
                 other => return Err(unsupported(format_args!("DIALECT {other}"))),
@@ -107,9 +118,9 @@ impl<'a> Request<'a> {
             // These allow a partial result or count, and the whole one is always allowed.
             "TIMEOUT" => _ = words.number::<u64>(option)?,
             "WITHCOUNT" | "WITHOUTCOUNT" => {}
-            "NOSTOPWORDS" | "WITHPAYLOADS" | "WITHSORTKEYS" | "FILTER" | "GEOFILTER" | "INKEYS"
-            | "INFIELDS" | "SUMMARIZE" | "HIGHLIGHT" | "SLOP" | "INORDER" | "EXPANDER"
-            | "EXPLAINSCORE" | "PAYLOAD" | "FORMAT" => return Err(unsupported(option)),
+            "NOSTOPWORDS" | "WITHPAYLOADS" | "WITHSORTKEYS" | "FILTER" | "INKEYS" | "INFIELDS"
+            | "SUMMARIZE" | "HIGHLIGHT" | "SLOP" | "INORDER" | "EXPANDER" | "EXPLAINSCORE"
+            | "PAYLOAD" | "FORMAT" => return Err(unsupported(option)),
             _ => return Err(invalid!("Unknown argument `{option}`")),
         }
         Ok(())

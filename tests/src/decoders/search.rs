@@ -237,7 +237,7 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
         "@t:{*ed | \"x\" | $p} ~do*=>{$weight: 2;} -ismissing(@t)\nPARAMS 2 p red DIALECT 2",
         "@n:[(1 +inf] | @n>=1e3\nSORTBY f DESC LIMIT 0 5 RETURN 4 n $.t AS u DIALECT 2",
         "@v:[VECTOR_RANGE 9 $p]=>{$YIELD_DISTANCE_AS: d}\nSORTBY d PARAMS 2 p abcd DIALECT 2",
-        "@g:[1 2.5 $p km] | -@g:[-180,90,inf,ft]\nSORTBY g PARAMS 2 p 60 DIALECT 2",
+        "@g:[1 2.5 $p km] | -@g:[-180,90,inf,ft]\nSORTBY g GEOFILTER g 1 2 5 mi PARAMS 2 p 60 DIALECT 2",
         "%dig% | @f:%%$p%% %%%-1.5e+3%%%\nWITHSCORES PARAMS 2 p è DIALECT 2",
         "*=>[KNN 1 @v $p AS d]\nPARAMS 2 p dcba DIALECT 2",
         "*\nSCHEMA ADD g AS sortable GEO SORTABLE",

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::analysis::fold_tag;
 use crate::error::{Error, invalid, quoted};
 use crate::field::{FieldId, Kind};
-use crate::globe::{Circle, LONGITUDE, Point, WHOLE_LATITUDE, meters_in};
+use crate::globe::{Circle, Point};
 use crate::index::ordered;
 use crate::query::parser::{Fields, Parsed, Parser, Stars, join};
 use crate::query::phrases::lacks_empty;
@@ -73,14 +73,11 @@ impl<'p> Parser<'p> {
     /// Reads the name of a field.
     pub(super) fn field(&mut self) -> Result<FieldId, Error> {
         let name = self.name()?;
-        let name = name.as_bytes();
-        match self.definition.find(name) {
-            None => Err(invalid!("Unknown field `{}`", quoted(name))),
-            Some(id) if self.definition.field(id).flags.no_index => {
-                Err(invalid!("The field `{}` has NOINDEX", quoted(name)))
-            }
-            Some(id) => Ok(id),
-        }
+        self.field_named(name.as_bytes())
+    }
+
+    fn field_named(&self, name: &[u8]) -> Result<FieldId, Error> {
+        self.definition.find(name).ok_or_else(|| invalid!("Unknown field `{}`", quoted(name)))
     }
 
     pub(super) fn check_type(&self, id: FieldId, expected: &str) -> Result<(), Error> {
@@ -178,15 +175,13 @@ impl<'p> Parser<'p> {
         let mut number = || self.number().inspect(|_| _ = self.take(","));
         let center = Point { longitude: number()?, latitude: number()? };
         let radius = number()?;
-        let unit = meters_in(self.value()?);
-        let unit = unit.ok_or_else(|| invalid!("Invalid GeoFilter unit: use m, km, ft or mi"))?;
-        if !(LONGITUDE.contains(center.longitude) && WHOLE_LATITUDE.contains(center.latitude)) {
-            return Err(invalid!("Invalid GeoFilter lat/lon: the longitude comes first"));
-        }
-        if radius <= 0.0 {
-            return Err(invalid!("Invalid GeoFilter radius: it must be above 0"));
-        }
-        Ok(Node::Around(id, Circle { center, radius: radius * unit }))
+        Ok(Node::Around(id, Circle::checked(center, radius, self.value()?)?))
+    }
+
+    /// The condition of a GEOFILTER.
+    pub(super) fn geo_filter(&self, &(name, circle): &(&[u8], Circle)) -> Result<Node, Error> {
+        let id = self.field_named(name)?;
+        self.check_type(id, "GEO").map(|()| Node::Around(id, circle))
     }
 
     fn comparison(&mut self, id: FieldId, operator: &str) -> Result<Node, Error> {

@@ -23,6 +23,7 @@ use alloc::boxed::Box;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::iter::once;
 use core::mem::{replace, take};
 
 use driftless_json::Steps;
@@ -101,7 +102,11 @@ pub(super) fn parse<'a>(
     if parser.peek().is_some() {
         return Err(parser.syntax_error());
     }
-    let filter = filter.unwrap_or(Node::NOTHING);
+    let mut filter = filter.unwrap_or(Node::NOTHING);
+    if !request.geo_filters.is_empty() {
+        let circles = request.geo_filters.iter().map(|it| parser.geo_filter(it));
+        filter = Node::And(once(Ok(filter)).chain(circles).collect::<Result<_, _>>()?);
+    }
     Ok(Query { request, filter, probes: parser.probes, knn, sort_by: None, outputs: Vec::new() })
 }
 

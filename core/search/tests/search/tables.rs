@@ -273,7 +273,7 @@ fn a_wrong_query_is_refused_by_name() {
         @n:[nan 5] -> Syntax error at offset 4 near nan
         @n:[1 2 3] -> Syntax error at offset 8 near 3]
         @none:dog -> Unknown field `none`
-        @hidden:{b} -> The field `hidden` has NOINDEX
+        @hidden:{b} ->
         @t:red -> The field `t` is TAG, but is used as TEXT
         @n:{1} -> The field `n` is NUMERIC, but is used as TAG
         @t>1 -> The field `t` is TAG, but is used as NUMERIC
@@ -608,11 +608,32 @@ fn points_within_a_radius() {
         @g:[-170 89 700 km] -> north
         -@g:[14 38 200 km] @g:[0 0 inf m] -> east north west
         @g:[14 38 200 km] ## SORTBY g -> palermo catania
+        * ## GEOFILTER g 14 38 200 km -> catania palermo
+        -@g:[13.361389 38.115556 1 m] ## GEOFILTER g 14 38 200 km -> catania
+        * ## GEOFILTER g 13.36 38.11 2 MI GEOFILTER g 14 38 200 km -> palermo
+        the ## GEOFILTER g 14 38 200 km ->
+        * ## GEOFILTER h 14 38 200 km -> Unknown field `h`
+        * ## GEOFILTER g 14 38 nan km -> Invalid GeoFilter radius: it must be above 0
         @g:[181 0 1 m] -> Invalid GeoFilter lat/lon: the longitude comes first
         @g:[0 0 0 m] -> Invalid GeoFilter radius: it must be above 0
         @g:[0 0 1 yd] -> Invalid GeoFilter unit: use m, km, ft or mi
         @g:[0 0] -> Syntax error at offset 7 near ]
         @g:{x} -> The field `g` is GEO, but is used as TAG",
+        |input| hits(&index, "NOCONTENT DIALECT 2", input),
+    );
+}
+
+#[test]
+fn no_condition_finds_the_value_of_a_field_with_noindex() {
+    let definition = "SCHEMA t TAG SORTABLE NOINDEX w TEXT SORTABLE NOINDEX \
+        n NUMERIC SORTABLE NOINDEX g GEO NOINDEX";
+    let document = hash(&[("t", "b"), ("w", "the bee"), ("n", "1"), ("g", "0,0")]);
+    let index = index_of(definition, [("a", document)]);
+    check(
+        r#"@t:{b} | (@w:bee) | @n:[0 2] | @g:[0 0 1 km] ->
+        @w:"the bee" ->
+        @w:"the" ->
+        -@t:{b} -@w:bee -@n:[0 2] @n!=1 -> a"#,
         |input| hits(&index, "NOCONTENT DIALECT 2", input),
     );
 }
