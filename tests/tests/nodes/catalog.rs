@@ -72,7 +72,8 @@ fn aliases_and_alterations_reply_as_in_redis() {
             FT.ALIASADD books films -> OK
             FT.SEARCH books * NOCONTENT -> 1 book:1
             FT.ALIASDEL books -> Alias does not belong to provided spec
-            FT.DROPINDEX books -> OK
+            FT.DROPINDEX books KEEP -> ERR syntax error
+            FT.DROPINDEX books  -> OK
             FT.SEARCH books * NOCONTENT -> 1 film:2
             FT.DROPINDEX books DD -> ERR DD needs the name of the index itself
             FT.DROPINDEX films DD -> OK

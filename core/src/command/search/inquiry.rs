@@ -151,7 +151,10 @@ impl Inquiry {
                 let from = partitioning.each_partition().map(|id| (id, Vec::new())).collect();
                 Stage::Identify(Some(Box::new(Stage::Collect(from))))
             }
-            DROP if args.len() > 2 => return Err(reply_of(proto, |it| it.error(texts::SYNTAX))),
+            // Earlier releases of redis-py send an empty argument in place of DD.
+            DROP if args.len() > 3 || args.get(2).is_some_and(|it| !it.is_empty()) => {
+                return Err(reply_of(proto, |it| it.error(texts::SYNTAX)));
+            }
             _ if spec.changes_indexes() => Stage::Identify(None),
             INFO => Stage::Describe,
             _ if args.len() > Request::WORDS_MAX => {
