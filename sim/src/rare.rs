@@ -163,6 +163,8 @@ crate::tally::counted! {
         RowsComparedAcross,
         /// The same for several pages of a cursor.
         CursorCompared,
+        /// A user is denied a command on an index or an alias, and the model judges that.
+        IndexDenied,
         /// A replica needs more than one turn to build an index.
         IndexBuilding,
         /// A query needs more steps than a quick one has, and runs again as a slow one.

@@ -28,6 +28,8 @@ pub(crate) mod role {
     pub(crate) const WATCHES: u32 = 1 << 5;
     pub(super) const NAMED: u32 = 1 << 6;
     pub(crate) const MODELLED: u32 = 1 << 7;
+    /// Its user may read only some keys of indexes.
+    pub(crate) const RESTRICTED: u32 = 1 << 8;
     pub(crate) const TIMERS: u32 = 1 << 10;
 }
 

@@ -79,6 +79,7 @@ impl Clients<'_> {
         let since = Moment(began.saturating_sub(self.staleness(client).unwrap_or_default().0));
         let verdict = self.connections.model.searched(Exchange {
             client,
+            user: self.connections.model.user_of(client),
             since,
             answered: Moment(self.machines.now),
             words: words.clone(),

@@ -142,8 +142,9 @@ impl Workloads {
             return clients.follow(client, bytes);
         }
         let state = &clients.connections[client];
-        let expects_refusal =
-            state.has(role::MODELLED) || matches!(pending.tag(), Some(admins::Sent::Read));
+        let expects_refusal = state.has(role::MODELLED)
+            || state.has(role::RESTRICTED)
+            || matches!(pending.tag(), Some(admins::Sent::Read));
         if state.name.is_none() && !expects_refusal && bytes.starts_with(b"-NOPERM") {
             // It reconnects, and may log in as another user.
             return clients.disconnect_client(client);
@@ -218,7 +219,10 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
         may_be_full: clients.may_be_full(client, pending.since),
         wants_all: sends_all || clients.may_wait_for_all(client),
         in_cluster_mode: state.in_cluster_mode,
-        has_users: sends_all || options.workload.users > 0 || options.workload.admins,
+        has_users: sends_all
+            || state.has(role::RESTRICTED)
+            || options.workload.users > 0
+            || options.workload.admins,
         publishes: sends_all || matches!(pending.tag(), Some(OnAnswer::Published(_))),
         is_split: sends_all
             || deletes_in_steps

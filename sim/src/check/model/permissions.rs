@@ -72,6 +72,11 @@ impl User {
         }
         self.0.iter().try_fold(Denial::Command, |most, it| Some(most.max(it.denial(spec, words)?)))
     }
+
+    /// Whether it may read all keys that the arguments of an FT.CREATE cover.
+    pub(crate) fn reads_index(&self, definition: &[Bytes]) -> bool {
+        self.0.iter().any(|rules| rules.reads_index(definition))
+    }
 }
 
 impl Rules {
@@ -129,8 +134,7 @@ impl Rules {
         if !spec.keys_in(&args).all(|(at, key)| self.has_key(&words[at], needs(spec, key, words))) {
             return Some(Denial::Key);
         }
-        if spec.name == "ft.create" && !prefixes_in(words).iter().all(|it| self.reads_all_with(it))
-        {
+        if spec.name == "ft.create" && !self.reads_index(words) {
             return Some(Denial::Key);
         }
         (!reads_all && sorts_by_pattern(spec.name, &words[1..])).then_some(Denial::AllKeys)
@@ -142,6 +146,10 @@ impl Rules {
         rules
             .rfind(|(name, _)| covers(name, spec) || Some(name) == with_first)
             .is_some_and(|it| it.1)
+    }
+
+    fn reads_index(&self, definition: &[Bytes]) -> bool {
+        prefixes_in(definition).iter().all(|prefix| self.reads_all_with(prefix))
     }
 
     /// Whether one pattern matches each key with a prefix, because it ends with a star. One with

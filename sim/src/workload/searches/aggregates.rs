@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use driftless_core::resp::{Value, decode};
 use driftless_core::rng::Chance;
 
-use super::queries::{INDEXES, filter};
+use super::queries::{NAMES, filter};
 use super::{blob, pick, vector, words};
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
@@ -36,11 +36,12 @@ impl Aggregates {
     ) -> Option<(usize, Command)> {
         if let Some((index, id)) = self.0.remove(&client) {
             let action = if chance.chance(1, 12) { "DEL" } else { "READ" };
-            return Some((index, words(&format!("FT.CURSOR {action} {} {id}", INDEXES[index]))));
+            return Some((index, words(&format!("FT.CURSOR {action} {} {id}", NAMES[index]))));
         }
+        let index = if chance.chance(1, 4) { NAMES.len() - 1 } else { index };
         match chance.index(20) {
-            0 => Some((index, words(&format!("FT.TAGVALS {} t", INDEXES[index])))),
-            1..6 => Some((index, aggregate(INDEXES[index], chance))),
+            0 => Some((index, words(&format!("FT.TAGVALS {} t", NAMES[index])))),
+            1..6 => Some((index, aggregate(NAMES[index], chance))),
             _ => None,
         }
     }

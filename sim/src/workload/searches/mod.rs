@@ -10,27 +10,33 @@ use driftless_core::ring::Level;
 use driftless_core::rng::Chance;
 
 use crate::connections::Clients;
+use crate::connections::client::role;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
 use crate::workload::Workload;
 use aggregates::Aggregates;
-use queries::INDEXES;
+use queries::{INDEXES, NAMES};
 use writes::Writer;
 
 const CLIENTS: usize = 3;
+/// How one more client logs in. Its user may read the keys of half of the definitions.
+const LOGIN: [&str; 2] =
+    ["ACL SETUSER searcher on nopass +@all ~doc:a* ~doc:b*", "AUTH searcher any"];
 
 /// What these clients know together.
 #[derive(Debug, Default)]
 pub(crate) struct Searches {
-    /// By index: whether its last reply has shown that it exists.
-    exists: [bool; INDEXES.len()],
+    /// By name: whether its last reply has shown that it exists.
+    exists: [bool; NAMES.len()],
     /// By index: its last FT.CREATE.
     created: [Option<Command>; INDEXES.len()],
     aggregates: Aggregates,
+    /// Whether the restricted client has sent its login on its present connection.
+    has_sent_login: bool,
 }
 
-/// The index that a command is about.
+/// The place in [`NAMES`] of the index that a command is about.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct About(usize);
 
@@ -38,9 +44,13 @@ impl Workload for Searches {
     type Tag = About;
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
-        for _ in 0..if clients.options.workload.search { CLIENTS } else { 0 } {
+        if !clients.options.workload.search {
+            return;
+        }
+        for tasks in [0; CLIENTS].into_iter().chain([role::RESTRICTED]) {
             let client = clients.add_client();
             clients.connections.start_listening(client);
+            clients.connections[client].tasks |= tasks;
         }
     }
 
@@ -49,6 +59,7 @@ impl Workload for Searches {
         let pause = chance.between(1, 60) * MS;
         let roams = chance.chance(1, 10);
         let node = chance.index(clients.machines.nodes.len());
+        let is_restricted = clients.connections[client].has(role::RESTRICTED);
         if let Some(since) = clients.connections[client].oldest_pending() {
             clients.time_out(client, since);
         } else if clients.machines.settling {
@@ -58,7 +69,10 @@ impl Workload for Searches {
         } else if roams || !clients.connections[client].connected {
             if clients.machines.nodes[node].takes_clients() {
                 clients.open(client, node);
+                self.has_sent_login &= !is_restricted;
             }
+        } else if is_restricted {
+            self.send_restricted(client, clients);
         } else {
             self.send_burst(client, clients);
         }
@@ -77,14 +91,30 @@ impl Workload for Searches {
 }
 
 impl Searches {
+    /// Moves or uses an alias, as a user who lacks the rights on some indexes.
+    fn send_restricted(&mut self, client: usize, clients: &mut Clients<'_>) {
+        if !is_upgraded(client, clients) {
+            return;
+        }
+        if !std::mem::replace(&mut self.has_sent_login, true) {
+            for line in LOGIN {
+                clients.send_untagged(client, &borrow(&words(line)));
+            }
+            return;
+        }
+        let command = changes::draw(&mut clients.machines.chances.workload);
+        clients.send_untagged(client, &borrow(&command));
+    }
+
     /// Sends some writes, and often a command on an index right behind them.
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let writer = Writer::new(clients.options);
-        let mut engines = clients.machines.engines_at(clients.connections[client].node);
-        let is_upgraded = engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8);
-        drop(engines);
+        let is_upgraded = is_upgraded(client, clients);
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
+        if is_upgraded && chance.chance(1, 8) {
+            writes.push(writes::with_pattern(chance));
+        }
         let index = chance.index(INDEXES.len());
         if writer.may_flush && chance.chance(1, 50) {
             // A replica often applies both in one turn, and then sees no other definition.
@@ -122,6 +152,12 @@ impl Searches {
             _ => queries::search(name, chance),
         }
     }
+}
+
+/// Whether the node of a client has the level of release 0.8.
+fn is_upgraded(client: usize, clients: &Clients<'_>) -> bool {
+    let mut engines = clients.machines.engines_at(clients.connections[client].node);
+    engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8)
 }
 
 fn words(line: &str) -> Command {

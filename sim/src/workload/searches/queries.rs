@@ -8,6 +8,8 @@ use crate::machines::chances::Indices as _;
 
 /// The first is on hashes, the second on documents, and the third on either.
 pub(super) const INDEXES: [&str; 3] = ["hashes", "trees", "either"];
+/// The same, and then an alias.
+pub(super) const NAMES: [&str; 4] = [INDEXES[0], INDEXES[1], INDEXES[2], "live"];
 
 pub(super) fn create(name: &str, chance: &mut Chance) -> Command {
     let is_on_json = name == INDEXES[1] || name == INDEXES[2] && chance.chance(1, 2);

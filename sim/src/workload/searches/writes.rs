@@ -98,6 +98,17 @@ impl Keys {
     }
 }
 
+/// A write to the strings of a document in which a regular expression finds a match.
+pub(super) fn with_pattern(chance: &mut Chance) -> Command {
+    let tree = Keys { hash_tag: None }.of_kind("j", chance);
+    let pattern = pick(chance, &["^red", "rose$", "^red$", "oa|ee", "^x|z"]);
+    let path = format!(r#"{}[?(@=~"{pattern}")]"#, pick(chance, &["$", "$", "$.t"]));
+    if chance.chance(1, 2) {
+        return words(&format!("JSON.DEL {tree} {path}"));
+    }
+    words(&format!(r#"JSON.SET {tree} {path} "blue""#))
+}
+
 /// Some fields of a hash with their values.
 fn fields(chance: &mut Chance) -> Command {
     let number = if chance.chance(1, 16) { "many" } else { pick(chance, &NUMBERS) };

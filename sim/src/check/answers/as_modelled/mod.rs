@@ -103,7 +103,7 @@ const DOUBTS: [&str; 2] = ["PARTIAL", "UNKNOWN"];
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) spec: Option<&'static Spec>,
-    /// Its words, if the checker judges its client, or if it is a command on an index.
+    /// Its words, if the checker judges its client, or if it is AUTH or on an index.
     pub(crate) words: Option<Command>,
     pub(crate) at: Moment,
 }
@@ -127,6 +127,8 @@ pub(crate) struct AsModelled {
     writes: Writes,
     scans: Scans,
     users: Users,
+    /// The users of the clients that have logged in, and have no session.
+    logins: BTreeMap<u32, Vec<u8>>,
     waits: Waits,
     /// The replies that wait for the pieces of their transactions.
     undecided: Vec<across::Reply>,
@@ -160,6 +162,7 @@ impl AsModelled {
             writes: Writes::default(),
             scans: Scans::default(),
             users: Users::default(),
+            logins: BTreeMap::new(),
             waits: Waits::default(),
             undecided: Vec::new(),
             aborts: Vec::new(),
@@ -299,8 +302,8 @@ impl AsModelled {
             _ => {}
         }
         let Some(session) = self.sessions.get_mut(&client) else {
-            let is_on_index = spec.is_some_and(|spec| spec.name.starts_with("ft."));
-            let words = is_on_index.then(|| words.iter().map(|word| word.to_vec()).collect());
+            let is_kept = spec.is_some_and(|it| it.name.starts_with("ft.") || it.name == "auth");
+            let words = is_kept.then(|| words.iter().map(|word| word.to_vec()).collect());
             return Sent { spec, words, at };
         };
         let words: Command = words.iter().map(|word| word.to_vec()).collect();
@@ -317,6 +320,7 @@ impl AsModelled {
 
     /// A client has disconnected.
     pub(crate) fn gone(&mut self, client: u32) {
+        self.logins.remove(&client);
         let waits = self.sessions.remove(&client).into_iter().flat_map(|it| it.waits);
         self.writes.abandoned.extend(waits.flatten());
     }
@@ -333,6 +337,11 @@ impl AsModelled {
         sent.spec.inspect(|spec| rows.answered(spec, answer));
         let has_level = self.has_level_since(sent.at);
         let (Some(words), Some(session)) = (&sent.words, self.sessions.get_mut(&client)) else {
+            if let (Some([name, user, _]), b"+OK\r\n") = (sent.words.as_deref(), answer)
+                && name.eq_ignore_ascii_case(b"AUTH")
+            {
+                self.logins.insert(client, user.clone());
+            }
             return Ok(());
         };
         session.waits.pop_front_if(|_| sent.spec.is_some_and(|spec| spec.has(flag::BLOCKING)));

@@ -6,13 +6,15 @@
 //! transaction across partitions is acknowledged while it still has its locks, so no state before
 //! their end counts.
 //!
-//! A command may name its index by an alias. All partitions then show the same index.
+//! A command may name its index by an alias. All partitions then show the same index. An
+//! alias adds no right: a user must be able to read the keys of each index that its command names.
 //!
 //! Finds: `QueryPassesNotedKeys`, `SearchSkipsFailedPartition`, `IndexKeepsOldAliases`,
 //! `AlterKeepsOldIndex`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::rc::Rc;
 
 use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Value, decode};
@@ -21,9 +23,11 @@ use driftless_core::{Key, Keyspace, PartitionId};
 use super::across::have_batches_ended;
 use super::log::Log;
 use super::state::State;
+use super::users::Rights;
 use super::{AsModelled, Finding, aggregates, fits, request};
 use crate::check::model::database::indexes::INDEXED;
 use crate::check::model::database::{Bytes, Database};
+use crate::check::model::permissions::{Denial, User};
 use crate::check::model::search::{Contents, Found, Pipeline, Query, Schema};
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
@@ -56,6 +60,7 @@ struct Share<'a> {
 struct Window<'a> {
     partitioning: &'a Partitioning,
     shares: Vec<Share<'a>>,
+    user: Option<&'a User>,
 }
 
 /// The total and the hits of a reply.
@@ -72,6 +77,8 @@ type Verdict = Result<(), String>;
 #[derive(Debug)]
 pub(crate) struct Exchange {
     pub(crate) client: usize,
+    /// Its rules, if it has logged in and the model knows them.
+    pub(crate) user: Option<Rc<User>>,
     /// It has begun at this moment or later.
     pub(crate) since: Moment,
     pub(crate) answered: Moment,
@@ -82,6 +89,14 @@ pub(crate) struct Exchange {
 }
 
 impl AsModelled {
+    /// The rules for an [`Exchange`] of a client.
+    pub(crate) fn user_of(&self, client: usize) -> Option<Rc<User>> {
+        match self.users.rights(self.logins.get(&(client as u32))?) {
+            Rights::Of(user) => Some(user),
+            Rights::All | Rights::Changed => None,
+        }
+    }
+
     /// Takes a reply. That to a write may rest on other writes of its batch, so it waits until the
     /// partitions have applied those.
     pub(crate) fn searched(&mut self, exchange: Exchange) -> Result<(), Finding> {
@@ -103,7 +118,9 @@ impl AsModelled {
     fn judge_search(&self, exchange: &Exchange) -> Result<(), Finding> {
         let &Exchange { client, since, ref words, ref answer, is_write, .. } = exchange;
         let Ok(Some((got, _))) = decode(answer) else { return Ok(()) };
+        let user = exchange.user.as_deref();
         let is_judged = match got {
+            _ if is_denial(&got) => user.is_some(),
             Value::Error(text) => {
                 is_missing(&got) || REFUSALS.iter().any(|it| text.starts_with(it))
             }
@@ -115,8 +132,8 @@ impl AsModelled {
         }
         let mut verdict = Ok(());
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
-            verdict = match self.window(partitioning, since, !is_write) {
-                Ok(window) => window
+            verdict = match self.shares(partitioning, since, !is_write) {
+                Ok(shares) => Window { partitioning, shares, user }
                     .judge(words, &got)
                     .and_then(|()| self.judge_moment(partitioning, exchange, &got)),
                 Err(excuse) => {
@@ -165,19 +182,20 @@ impl AsModelled {
                 id,
                 states: vec![&self.logs[&id].steps[step].1.database],
             });
-            Window { partitioning, shares: shares.collect() }.judge(words, got).is_ok()
+            let user = query.user.as_deref();
+            Window { partitioning, shares: shares.collect(), user }.judge(words, got).is_ok()
         };
         let is_one = moments.range(..=answered).any(fits);
         if is_one { Ok(()) } else { Err("the hits of one moment in all partitions".into()) }
     }
 
     /// `Err` says why the model does not know the states.
-    fn window<'a>(
-        &'a self,
-        partitioning: &'a Partitioning,
+    fn shares(
+        &self,
+        partitioning: &Partitioning,
         since: Moment,
         is_read: bool,
-    ) -> Result<Window<'a>, Excuse> {
+    ) -> Result<Vec<Share<'_>>, Excuse> {
         let mut shares = Vec::new();
         for id in partitioning.each_partition() {
             let log = self.logs.get(&id).filter(|it| !it.is_lost).ok_or(Excuse::LogNotFollowed)?;
@@ -189,7 +207,7 @@ impl AsModelled {
             states.dedup();
             shares.push(Share { id, states });
         }
-        Ok(Window { partitioning, shares })
+        Ok(shares)
     }
 }
 
@@ -221,11 +239,19 @@ fn is_missing(got: &Value<'_>) -> bool {
     matches!(got, Value::Error(text) if MISSING.iter().any(|end| text.ends_with(end)))
 }
 
+fn is_denial(got: &Value<'_>) -> bool {
+    matches!(got, Value::Error(text) if text.starts_with(Denial::Key.error().as_bytes()))
+}
+
 impl Window<'_> {
     fn judge(&self, words: &[Bytes], got: &Value<'_>) -> Verdict {
         let name = words[0].to_ascii_lowercase();
         if name == b"ft._list" {
             return self.judge_list(got);
+        }
+        self.judge_rights(&name, words, got)?;
+        if is_denial(got) {
+            return Ok(());
         }
         if name.starts_with(b"ft.alias") {
             return self.judge_alias(&name, &words[1], words.get(2).map(Vec::as_slice), got);
@@ -265,8 +291,8 @@ impl Window<'_> {
                 definitions = fitting;
             }
         }
-        let mut verdict = Err("no reply from an index that no partition has".into());
-        for definition in definitions {
+        let mut verdict = Err("no reply without an index that it may use".into());
+        for definition in definitions.into_iter().filter(|it| self.permits(it)) {
             let Some(schema) = Schema::parse(definition) else {
                 Excuse::QueryUnknown.count();
                 return Ok(());
@@ -285,6 +311,32 @@ impl Window<'_> {
             });
         }
         verdict
+    }
+
+    /// A denial needs a name that has stood for a forbidden index. A success needs the opposite.
+    fn judge_rights(&self, name: &[u8], words: &[Bytes], got: &Value<'_>) -> Verdict {
+        let indexes = match name {
+            b"ft.create" => return Ok(()),
+            b"ft.aliasadd" => &words[2..],
+            b"ft.aliasupdate" => &words[1..],
+            _ => &words[1..2],
+        };
+        let is_forbidden = |index: &Bytes, state: &Database| {
+            state.definition_behind(index).is_some_and(|it| !self.permits(it))
+        };
+        if is_denial(got) {
+            Rare::IndexDenied.count();
+            let has_cause = indexes.iter().any(|index| self.has_any(|it| is_forbidden(index, it)));
+            return if has_cause { Ok(()) } else { Err("no NOPERM by its rules".into()) };
+        }
+        let was_free = |index| self.has_any(|it| !is_forbidden(index, it));
+        let is_right =
+            self.user.is_none() || matches!(got, Value::Error(_)) || indexes.iter().all(was_free);
+        if is_right { Ok(()) } else { Err("NOPERM".into()) }
+    }
+
+    fn permits(&self, definition: &[Bytes]) -> bool {
+        self.user.is_none_or(|user| user.reads_index(definition))
     }
 
     /// Whether some partition has had such a state.
@@ -308,7 +360,7 @@ impl Window<'_> {
             }
             shares.push(Share { id: *id, states });
         }
-        Ok(Self { partitioning: self.partitioning, shares })
+        Ok(Self { shares, ..*self })
     }
 
     /// A command that gives an alias to an `index`, or removes it.

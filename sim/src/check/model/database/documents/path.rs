@@ -34,6 +34,7 @@ pub(super) enum Test {
     All(Vec<Test>),
     Exists(Operand),
     Compares(Operand, &'static str, Operand),
+    Matches(Operand, String),
 }
 
 pub(super) enum Operand {
@@ -126,6 +127,9 @@ impl Test {
             Self::Any(tests) => tests.iter().any(|test| test.holds(child, root)),
             Self::All(tests) => tests.iter().all(|test| test.holds(child, root)),
             Self::Exists(operand) => value(operand).is_some(),
+            Self::Matches(operand, pattern) => {
+                value(operand).is_some_and(|it| it.as_str().is_some_and(|it| finds(pattern, it)))
+            }
             Self::Compares(left, operator, right) => {
                 match value(left).zip(value(right)).and_then(|(left, right)| order(&left, &right)) {
                     Some(Ordering::Less) => ["<", "<=", "!="].contains(operator),
@@ -136,6 +140,12 @@ impl Test {
             }
         }
     }
+}
+
+/// Of regular expressions, it knows `|` between words, and `^` and `$` around them.
+fn finds(pattern: &str, text: &str) -> bool {
+    let anchored = format!("^{text}$");
+    pattern.split('|').any(|word| anchored.contains(word))
 }
 
 /// Only numbers and strings can be less or greater.
@@ -210,6 +220,11 @@ impl<'a> Reader<'a> {
             return self.test().filter(|_| self.take(")"));
         }
         let left = self.operand()?;
+        if self.take("=~") {
+            let (pattern, rest) = self.0.strip_prefix('"')?.split_once('"')?;
+            self.0 = rest;
+            return Some(Test::Matches(left, pattern.into()));
+        }
         match ["==", "!=", "<=", ">=", "<", ">"].into_iter().find(|it| self.take(it)) {
             Some(operator) => Some(Test::Compares(left, operator, self.operand()?)),
             None => Some(Test::Exists(left)),
