@@ -60,7 +60,7 @@ pub use spare::restore_identity;
 pub(crate) use stopped::Stopped;
 pub use stopped::{Owner, directories_in};
 pub(crate) use stopped::{doubtful_in, engine_folder};
-pub(crate) use worker::DiskQueue;
+pub(crate) use worker::{DiskQueue, OwnWork};
 
 use crate::error::NodeError;
 use crate::settings::Membership;

@@ -1,6 +1,8 @@
 //! The disk workers of an engine: one thread for its log, and one for its snapshots. All requests
 //! that arrive while a worker is busy become one batch.
 
+mod own_work;
+
 use std::collections::VecDeque;
 use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::io::{self, IoSlice};
@@ -20,6 +22,8 @@ use tokio::sync::Notify;
 use super::synced::StoredEnd;
 use super::{Disk, Guard};
 use crate::log_end::LogEnd;
+use own_work::FAST_SYNC;
+pub(crate) use own_work::OwnWork;
 
 /// The most bytes that the thread of an engine writes by itself, while they are in its caches: all
 /// that a turn reads from its connections, in about half a millisecond.
@@ -45,6 +49,7 @@ pub(crate) struct DiskQueue {
     guard: Option<Guard>,
     log_end: Arc<LogEnd>,
     state: Mutex<State>,
+    stored_end: Mutex<StoredEnd>,
     work: Notify,
     /// Tells the engine that the worker has run out of work.
     idle: Condvar,
@@ -69,8 +74,10 @@ pub(crate) struct DiskQueue {
 #[derive(Debug, Default)]
 struct State {
     waiting: VecDeque<DiskBatch>,
-    /// Whether the worker has unfinished requests.
-    working: bool,
+    /// The thread that has unfinished requests.
+    writer: Option<Writer>,
+    /// The error of an [`OwnWork`], until the worker ends with it.
+    failure: Option<io::Error>,
     /// Whether the engine waits for the end of those.
     is_awaited: bool,
     spare: Vec<DiskBatch>,
@@ -80,6 +87,21 @@ struct State {
     final_end: Option<SyncedEnd>,
     /// Duration of the syncs.
     syncs: Histogram,
+    /// How many of the latest ones were all fast.
+    fast_syncs: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Writer {
+    Worker,
+    /// See [`OwnWork`].
+    Engine,
+}
+
+impl State {
+    fn is_busy(&self) -> bool {
+        self.writer.is_some() || !self.waiting.is_empty()
+    }
 }
 
 impl DiskQueue {
@@ -120,6 +142,7 @@ impl DiskQueue {
             guard,
             log_end: Arc::default(),
             state: Mutex::default(),
+            stored_end: Mutex::default(),
             work: Notify::default(),
             idle: Condvar::default(),
             reports_unsynced: AtomicBool::default(),
@@ -197,7 +220,7 @@ impl DiskQueue {
         }
         let mut state = self.lock();
         let idle = state.waiting.is_empty();
-        if idle && !state.working && is_quick(batch) {
+        if !state.is_busy() && is_quick(batch) {
             drop(state);
             self.carry_out(batch.steps(), &mut |token| done.push(token))?;
             batch.clear();
@@ -217,17 +240,20 @@ impl DiskQueue {
         Ok(())
     }
 
-    /// Blocks for at most this long, while the worker syncs a log whose writes wait for that. A
-    /// simulated disk has no thread, so nothing waits for it.
+    /// Blocks for at most this long, while the worker syncs a log whose writes wait for that.
     pub(crate) fn await_sync(&self, most: Duration) {
-        if self.has_sibling && !self.writes_at_once {
-            let is_busy = |state: &mut State| state.working || !state.waiting.is_empty();
+        if self.syncs_for_writes() {
             let mut state = self.lock();
-            state.is_awaited = is_busy(&mut state);
-            let waited = self.idle.wait_timeout_while(state, most, is_busy);
+            state.is_awaited = state.is_busy();
+            let waited = self.idle.wait_timeout_while(state, most, |state| state.is_busy());
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             state.is_awaited = false;
         }
+    }
+
+    /// Whether writes wait for the syncs of a real thread. A simulated disk has none.
+    fn syncs_for_writes(&self) -> bool {
+        self.has_sibling && !self.writes_at_once
     }
 
     pub(super) fn take_reading_handle(&self) -> Option<Box<dyn Disk>> {
@@ -276,8 +302,10 @@ impl DiskQueue {
             self.log_end.pad(file, |offset, zeros| disk.write_pieces(file, offset, zeros));
             disk.sync(file)?;
         }
-        let took = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        self.lock().syncs.note(Span(took));
+        let took = begun.elapsed();
+        let mut state = self.lock();
+        state.syncs.note(Span(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX)));
+        state.fast_syncs = if took < FAST_SYNC { state.fast_syncs.saturating_add(1) } else { 0 };
         Ok(())
     }
 
@@ -347,7 +375,6 @@ impl DiskQueue {
     /// after a failed sync the state of the disk is unknown, so there is no retry.
     pub(crate) async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
         let mut look = pin!(tokio::time::sleep(ROOM_EVERY));
-        let mut stored = StoredEnd::default();
         loop {
             if look.deadline() <= tokio::time::Instant::now() {
                 if self.snapshots.is_none() {
@@ -355,14 +382,11 @@ impl DiskQueue {
                 }
                 look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
             }
-            let (work, stopping) = self.take();
-            let latest = self.lock().synced_end;
-            if let Some(end) = latest.filter(|end| stored.is_due(*end)) {
-                stored.replace(end, self.disk()?.as_mut());
-            }
+            let (work, stopping) = self.take()?;
+            self.store_end()?;
             if work.is_empty() {
                 if stopping {
-                    return self.finish(stored);
+                    return self.finish();
                 }
                 tokio::select! {
                     biased;
@@ -381,6 +405,16 @@ impl DiskQueue {
         }
     }
 
+    /// Stores how far the log is synced, if that is due.
+    fn store_end(&self) -> io::Result<()> {
+        let mut stored = self.stored_end();
+        let latest = self.lock().synced_end;
+        if let Some(end) = latest.filter(|end| stored.is_due(*end)) {
+            stored.replace(end, self.disk()?.as_mut());
+        }
+        Ok(())
+    }
+
     /// Checks the files, and measures the room.
     fn look_around(&self) -> io::Result<()> {
         self.guard.as_ref().map_or(Ok(()), Guard::check)?;
@@ -392,7 +426,8 @@ impl DiskQueue {
     }
 
     /// Syncs all files, and then the end that says so.
-    fn finish(&self, mut stored: StoredEnd) -> io::Result<()> {
+    fn finish(&self) -> io::Result<()> {
+        let mut stored = self.stored_end();
         let State { synced_end, final_end, .. } = *self.lock();
         let mut disk = self.disk()?;
         disk.sync_all()?;
@@ -401,17 +436,21 @@ impl DiskQueue {
         disk.sync_all()
     }
 
-    fn take(&self) -> (VecDeque<DiskBatch>, bool) {
+    /// The next work of the worker, and whether it has to stop after that.
+    fn take(&self) -> io::Result<(VecDeque<DiskBatch>, bool)> {
         let mut state = self.lock();
-        state.working = !state.waiting.is_empty();
-        let wakes = !state.working && std::mem::take(&mut state.is_awaited);
+        if state.writer == Some(Writer::Engine) {
+            return state.failure.take().map_or(Ok((VecDeque::new(), false)), Err);
+        }
+        state.writer = (!state.waiting.is_empty()).then_some(Writer::Worker);
+        let wakes = !state.is_busy() && std::mem::take(&mut state.is_awaited);
         let taken = (std::mem::take(&mut state.waiting), state.stopping);
         drop(state);
         // A notification is a system call, even if nobody waits.
         if wakes {
             self.idle.notify_one();
         }
-        taken
+        Ok(taken)
     }
 
     fn recycle(&self, mut batch: DiskBatch) {
@@ -427,6 +466,11 @@ impl DiskQueue {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lock it before the disk.
+    fn stored_end(&self) -> MutexGuard<'_, StoredEnd> {
+        self.stored_end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn disk(&self) -> io::Result<MutexGuard<'_, Box<dyn Disk>>> {

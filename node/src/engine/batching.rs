@@ -42,6 +42,11 @@ impl Batching {
             self.reading_until <= now && disk.ops.iter().any(logs) && disk.written() <= SMALL_BYTES;
     }
 
+    /// Whether the last turn calls for a pause.
+    pub(super) fn pauses(&self) -> bool {
+        self.pauses
+    }
+
     /// How long the engine may now wait for its disk, once after each turn.
     pub(super) fn take_pause(&mut self) -> Option<Duration> {
         std::mem::take(&mut self.pauses).then_some(LONGEST_PAUSE)

@@ -41,7 +41,7 @@ pub(crate) use io_threads::IoThreads;
 pub(crate) use recover::{RecoveryPlan, explain, lost_file, recover};
 
 use crate::clock::Clock;
-use crate::disk::{AcceptedLoss, DiskQueue, FileReader};
+use crate::disk::{AcceptedLoss, DiskQueue, FileReader, OwnWork};
 use crate::error::NodeError;
 use crate::events::PartitionChanges;
 use crate::inbox::Token;
@@ -49,7 +49,7 @@ use crate::inbox::{Inbox, Note};
 use crate::link::Links;
 use crate::long_commands::LongCommands;
 use crate::memory::HeapWatch;
-use crate::net::{self, Listener};
+use crate::net::{self, BlockingCalls, Listener};
 use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
 use crate::status::NodeStatus;
@@ -92,6 +92,8 @@ pub(crate) struct EngineParts {
     pub engines: Vec<Arc<Inbox>>,
     /// The disk.
     pub disk: Arc<DiskQueue>,
+    /// Lets the engine sync on its own thread, if that has a standby.
+    pub blocking_calls: Option<BlockingCalls>,
     /// Settings that clients may change.
     pub runtime_settings: Arc<RuntimeSettings>,
     /// Checks passwords.
@@ -168,6 +170,9 @@ struct Driver {
     inbox: Arc<Inbox>,
     engines: Vec<Arc<Inbox>>,
     disk: Arc<DiskQueue>,
+    blocking_calls: Option<BlockingCalls>,
+    /// The disk work of the last turn, if the engine may do it during a pause.
+    own_work: Option<OwnWork>,
     reader: FileReader,
     disk_error: Option<std::io::Error>,
     disk_stopped: bool,
@@ -239,6 +244,8 @@ impl Driver {
             inbox: parts.inbox,
             engines: parts.engines,
             disk: parts.disk,
+            blocking_calls: parts.blocking_calls,
+            own_work: None,
             disk_error: None,
             disk_stopped: false,
             batching: Batching::default(),
@@ -289,6 +296,7 @@ impl Driver {
     /// Waits until a source is ready or the timer fires.
     async fn wait(&mut self) {
         self.tokens.append(&mut self.again);
+        let own_work = self.own_work.take();
         if !self.inputs.synced.is_empty() && self.turns_in_a_row < TURNS_IN_A_ROW {
             self.turns_in_a_row += 1;
             let _ = self.inbox.ready_queue().poll(Waker::noop(), &mut self.tokens);
@@ -296,14 +304,13 @@ impl Driver {
         }
         if self.soon || !self.tokens.is_empty() || self.turns_in_a_row == TURNS_IN_A_ROW {
             self.turns_in_a_row = 0;
+            drop(own_work);
             // Lets the reactor poll the other sockets meanwhile.
             tokio::task::yield_now().await;
             let _ = self.inbox.ready_queue().poll(Waker::noop(), &mut self.tokens);
             return;
         }
-        if let Some(most) = self.batching.take_pause() {
-            self.disk.await_sync(most);
-        }
+        self.pause(own_work).await;
         if let Some(pause) = self.pace.as_ref().and_then(|it| it.pause(self.clock.now().mono)) {
             // The timers of tokio count whole milliseconds.
             std::thread::sleep(pause);
@@ -313,6 +320,16 @@ impl Driver {
         // Other threads may always have work for the engine, so that it never sleeps.
         self.turns_in_a_row += 1;
         poll_fn(|context| self.poll_wait(context)).await;
+    }
+
+    /// Lets writes gather during a sync, if the last turn calls for that.
+    async fn pause(&mut self, own_work: Option<OwnWork>) {
+        let Some(most) = self.batching.take_pause() else { return };
+        let Some((work, calls)) = own_work.zip(self.blocking_calls.as_ref()) else {
+            return self.disk.await_sync(most);
+        };
+        let inbox = self.inbox.clone();
+        calls.make(move || work.carry_out(|token| inbox.push(Note::Synced(token)))).await;
     }
 
     fn poll_wait(&mut self, context: &mut Context<'_>) -> Poll<()> {
@@ -505,11 +522,10 @@ impl Driver {
             self.runtime_settings.retention().note_flush(self.id, flush);
         }
         self.disk.note_synced(self.engine.synced_end());
-        let submit = |()| self.disk.submit(&mut self.out.disk, &mut self.inputs.synced);
         let sets_aside = self.out.events.iter().any(|it| matches!(it, Event::SetsAside { .. }));
         let kept = if sets_aside { self.disk.set_aside() } else { Ok(()) };
         let allow = |()| self.disk.allow(self.engine.stored_level());
-        if let Err(error) = kept.and_then(allow).and_then(submit) {
+        if let Err(error) = kept.and_then(allow).and_then(|()| self.submit_to_disk()) {
             self.disk_error = Some(error);
         }
         if let Some(read) = self.out.read {
@@ -558,6 +574,14 @@ impl Driver {
         self.soon = self.clients.has_input() || self.peers.has_input();
     }
 
+    /// Passes the disk work of a turn to the worker, unless the engine would only wait for that.
+    fn submit_to_disk(&mut self) -> std::io::Result<()> {
+        if self.batching.pauses() {
+            self.own_work = self.disk.claim(&mut self.out.disk);
+        }
+        self.disk.submit(&mut self.out.disk, &mut self.inputs.synced)
+    }
+
     /// Without leaderships, the engine takes no more commands and answers those that it has. A
     /// client would send an unanswered write again, and so apply it twice.
     fn has_retired(&mut self, now: Now) -> bool {
@@ -577,6 +601,7 @@ impl Driver {
 
     /// Waits until all written data is durable.
     async fn stop_disk(&mut self) {
+        self.own_work = None;
         self.disk.stop_at(self.engine.final_synced_end());
         while !self.disk_stopped && self.disk_error.is_none() {
             poll_fn(|context| self.inbox.ready_queue().poll(context.waker(), &mut self.tokens))

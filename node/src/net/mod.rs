@@ -11,6 +11,8 @@ mod prelude;
 mod real;
 #[cfg(madsim)]
 mod sim;
+#[cfg(not(madsim))]
+mod standby;
 mod stream;
 
 use std::future::Future;
@@ -36,9 +38,9 @@ use real::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(not(madsim))]
 pub(crate) use real::{buffered, limit_received, run_on_small_thread, unix_path, watch_disconnect};
 #[cfg(madsim)]
-pub use sim::{BoundPort, Hangups, Listener, bind_ports, run_on_thread, stop_signal};
+pub(crate) use sim::{BlockingCalls, Datagrams, first_bytes, run_with_standby, set_up_client};
 #[cfg(madsim)]
-pub(crate) use sim::{Datagrams, first_bytes, set_up_client};
+pub use sim::{BoundPort, Hangups, Listener, bind_ports, run_on_thread, stop_signal};
 #[cfg(madsim)]
 use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
@@ -50,6 +52,8 @@ pub(crate) use sim::{
 };
 #[cfg(madsim)]
 pub(crate) use sim::{may_connect, may_keep, refused_connections, reserve_files};
+#[cfg(not(madsim))]
+pub(crate) use standby::{BlockingCalls, run_with_standby};
 
 pub(crate) use crate::system::Buffered;
 pub(crate) use linger::linger;

@@ -192,6 +192,25 @@ pub fn run_on_thread<T: Send + 'static>(
     Ok(result)
 }
 
+/// The same: a simulated call never blocks, so it needs no standby.
+pub(crate) fn run_with_standby<T: Send + 'static>(
+    [name, _]: [String; 2],
+    _calls: BlockingCalls,
+    future: impl Future<Output = T> + Send + 'static,
+) -> io::Result<oneshot::Receiver<T>> {
+    run_on_thread(name, future)
+}
+
+/// Makes calls at once.
+#[derive(Clone, Default)]
+pub(crate) struct BlockingCalls(());
+
+impl BlockingCalls {
+    pub(crate) async fn make(&self, call: impl FnOnce() + Send + 'static) {
+        call();
+    }
+}
+
 /// Returns when the node gets a signal to stop.
 pub async fn stop_signal() -> io::Result<()> {
     tokio::signal::ctrl_c().await

@@ -1,12 +1,12 @@
-//! The engines of a node. Each runs on a thread of its own, and its disk on two more. All
-//! engines share the I/O threads.
+//! The engines of a node. Each runs on a thread of its own, and its disk on two more. If writes
+//! wait for syncs, it also has a standby thread. All engines share the I/O threads.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
-use driftless_core::config::EngineConfig;
+use driftless_core::config::{EngineConfig, Fsync};
 use driftless_core::placement::Placement;
 use driftless_core::ring::Ring;
 use driftless_core::rng::Seed;
@@ -26,7 +26,7 @@ use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive, recover};
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
-use crate::net::{self, BoundPort};
+use crate::net::{self, BlockingCalls, BoundPort};
 use crate::passwords::Passwords;
 use crate::recording::Recording;
 use crate::settings::RingSummary;
@@ -101,8 +101,7 @@ impl Node {
                 shutdown: shutdown.clone(),
             };
             let (tell, recovered) = oneshot::channel();
-            let running = net::run_on_thread(format!("engine-{}", id.0), engine.run(tell))
-                .map_err(NodeError::system("starting a thread"))?;
+            let running = engine.start(tell).map_err(NodeError::system("starting a thread"))?;
             starting.push((running, recovered));
         }
         let mut keys = 0;
@@ -166,9 +165,24 @@ struct StartingEngine {
 }
 
 impl StartingEngine {
+    /// Starts the thread of the engine, and a standby if the engine may sync by itself.
+    fn start(self, recovered: oneshot::Sender<(u64, u64)>) -> io::Result<Running> {
+        let [name, standby] =
+            ["engine", "standby"].map(|it| format!("{it}-{}", self.config.engine.0));
+        if self.node.settings.own.fsync != Fsync::Always {
+            return net::run_on_thread(name, self.run(recovered, None));
+        }
+        let calls = BlockingCalls::default();
+        net::run_with_standby([name, standby], calls.clone(), self.run(recovered, Some(calls)))
+    }
+
     /// Recovers the engine, reports the keys and entries that were read, and drives the engine to
     /// its end.
-    async fn run(mut self, recovered: oneshot::Sender<(u64, u64)>) -> Result<(), NodeError> {
+    async fn run(
+        mut self,
+        recovered: oneshot::Sender<(u64, u64)>,
+        blocking_calls: Option<BlockingCalls>,
+    ) -> Result<(), NodeError> {
         let Node { settings, inboxes, status, runtime_settings, links, .. } = self.node;
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
@@ -234,6 +248,7 @@ impl StartingEngine {
             inbox,
             engines: inboxes,
             disk,
+            blocking_calls,
             runtime_settings,
             passwords: self.passwords,
             long_commands: self.long_commands,

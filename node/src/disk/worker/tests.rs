@@ -165,3 +165,50 @@ fn after_an_error_the_unsynced_end_is_cut_off_unless_it_was_reported() {
         assert_eq!(is_cut, !reports);
     }
 }
+
+fn synced_write(file: FileId, number: u64) -> DiskBatch {
+    let mut batch = DiskBatch::default();
+    batch.write(file, number, b"a");
+    batch.ops.push(DiskOp::Sync { file, token: SyncToken(number) });
+    batch
+}
+
+/// A queue whose engine has claimed write 1, and has then submitted write 2 and asked for a stop.
+fn with_own_work(file: FileId) -> (Arc<DiskQueue>, OwnWork) {
+    let disk = Box::new(Notes::default());
+    let queue = DiskQueue::overlapping(disk, Fsync::Always, Arc::default(), &Budget::default());
+    assert!(queue.claim(&mut synced_write(file, 1)).is_none(), "the disk may be slow");
+    queue.lock().fast_syncs = u8::MAX;
+    let work = queue.claim(&mut synced_write(file, 1)).expect("the disk is fast and idle");
+    assert!(queue.claim(&mut synced_write(LOG, 2)).is_none(), "one sync runs at a time");
+    queue.submit(&mut synced_write(LOG, 2), &mut Vec::new()).unwrap();
+    queue.stop();
+    let (taken, stops) = queue.take().unwrap();
+    assert!(taken.is_empty() && !stops, "the worker waits for the engine");
+    (queue, work)
+}
+
+#[test]
+fn the_work_of_an_engine_comes_before_later_requests_whoever_does_it() {
+    for is_passed_on in [false, true] {
+        let (queue, work) = with_own_work(LOG);
+        let mut done = Vec::new();
+        if is_passed_on {
+            drop(work);
+        } else {
+            work.carry_out(|token| done.push(token));
+        }
+        run(&queue, |token| done.push(token)).unwrap();
+        assert_eq!(done, [1, 2].map(SyncToken));
+    }
+}
+
+#[test]
+fn nothing_is_reported_after_a_sync_of_the_engine_has_failed() {
+    let (queue, work) = with_own_work(BROKEN);
+    let report = |token| panic!("{token:?} is not durable");
+    work.carry_out(report);
+    assert_eq!(run(&queue, report).unwrap_err().kind(), StorageFull);
+    queue.lock().waiting.clear();
+    assert!(queue.claim(&mut synced_write(LOG, 3)).is_none());
+}

@@ -3,7 +3,7 @@
 
 use std::io;
 use std::sync::{Arc, Condvar, Mutex};
-use std::thread::JoinHandle;
+use std::thread::{self, JoinHandle};
 
 use driftless::NodeError;
 use driftless::disk::{Claim, Disk, Disks, Found, recall};
@@ -23,9 +23,24 @@ pub(crate) struct Braked {
 
 #[derive(Default)]
 pub(crate) struct Brake {
-    /// Whether it is on, and whether it has held anything up.
-    state: Mutex<(bool, bool)>,
+    state: Mutex<BrakeState>,
     released: Condvar,
+}
+
+#[derive(Default)]
+struct BrakeState {
+    mode: Mode,
+    /// Whether it has held anything up.
+    has_held: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Mode {
+    #[default]
+    Off,
+    /// It turns on at the first call from the thread of an engine.
+    AwaitsEngine,
+    On,
 }
 
 impl Braked {
@@ -61,7 +76,7 @@ impl Braked {
             syncs: syncs.clone(),
         };
         let (stop, stopped) = oneshot::channel();
-        let thread = std::thread::spawn(move || {
+        let thread = thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let stopped = async { stopped.await.map_err(io::Error::other) };
             runtime
@@ -74,37 +89,65 @@ impl Braked {
     }
 }
 
+/// Nodes that are caught up, whose disks the test can hold up.
+pub(crate) fn braked_cluster(size: usize) -> (Vec<Braked>, Cluster) {
+    let mut cluster = Cluster::start(size, &[]);
+    let mut nodes = Vec::new();
+    for at in 0..size {
+        (0..size).for_each(|at| cluster.await_caught_up(at));
+        nodes.push(Braked::replace(&mut cluster, at, Flags::default(), 0));
+        nodes[at].reads.release();
+    }
+    (0..size).for_each(|at| cluster.await_caught_up(at));
+    (nodes, cluster)
+}
+
 impl Drop for Braked {
     fn drop(&mut self) {
         self.reads.release();
         self.syncs.release();
         let (stop, thread) = self.running.take().expect("it is dropped once");
         let _ = stop.send(());
-        assert!(
-            thread.join().is_ok() || std::thread::panicking(),
-            "the node ends without an error"
-        );
+        assert!(thread.join().is_ok() || thread::panicking(), "the node ends without an error");
     }
 }
 
 impl Brake {
     pub(crate) fn apply(&self) {
-        *self.state.lock().unwrap() = (true, false);
+        *self.state.lock().unwrap() = BrakeState { mode: Mode::On, has_held: false };
+    }
+
+    /// Applies it once an engine syncs on its own thread. Only a fast disk leads to that, so syncs
+    /// are skipped until then.
+    pub(crate) fn apply_at_engine(&self) {
+        *self.state.lock().unwrap() = BrakeState { mode: Mode::AwaitsEngine, has_held: false };
     }
 
     pub(crate) fn release(&self) {
-        self.state.lock().unwrap().0 = false;
+        self.state.lock().unwrap().mode = Mode::Off;
         self.released.notify_all();
     }
 
-    pub(crate) fn await_caller(&self) {
-        until("the disk is held up", || self.state.lock().unwrap().1.then_some(()));
+    pub(crate) fn has_held(&self) -> bool {
+        self.state.lock().unwrap().has_held
     }
 
-    fn pass(&self) {
+    pub(crate) fn await_caller(&self) {
+        until("the disk is held up", || self.has_held().then_some(()));
+    }
+
+    /// Waits while it is on. Returns whether the call is to be made.
+    fn pass(&self) -> bool {
         let mut state = self.state.lock().unwrap();
-        state.1 = true;
-        drop(self.released.wait_while(state, |(is_on, _)| *is_on));
+        if state.mode == Mode::AwaitsEngine {
+            if !thread::current().name().is_some_and(|name| name.starts_with("engine-")) {
+                return false;
+            }
+            state.mode = Mode::On;
+        }
+        state.has_held = true;
+        drop(self.released.wait_while(state, |state| state.mode == Mode::On));
+        true
     }
 }
 
@@ -161,10 +204,12 @@ impl Disk for BrakedDisk {
     fn begin_sync(&mut self, file: FileId) -> io::Result<Box<dyn FnOnce() -> io::Result<()>>> {
         let sync = self.disk.begin_sync(file)?;
         let brake = self.syncs.clone();
-        Ok(Box::new(move || {
-            brake.pass();
-            sync()
-        }))
+        Ok(Box::new(move || if brake.pass() { sync() } else { Ok(()) }))
+    }
+
+    fn second_handle(&self) -> Option<Box<dyn Disk>> {
+        let disk = self.disk.second_handle()?;
+        Some(Box::new(Self { disk, reads: self.reads.clone(), syncs: self.syncs.clone() }))
     }
 
     fn sync_all(&mut self) -> io::Result<()> {

@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use driftless::settings::Flags;
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
 use driftless_tests::ring;
 
-use super::braked::Braked;
+use super::braked::braked_cluster;
 use super::{AFTER_CATCH_UP, CAUGHT_UP, passes};
 use crate::connections::client::Client;
 
@@ -53,22 +52,9 @@ fn nodes_that_join_a_lone_one_are_caught_up_once_they_can_do_without_it() {
     until("writes go on", || (client.ask("SET after 1") == "OK").then_some(()));
 }
 
-/// Three nodes that are caught up, whose disks the test can hold up.
-fn braked_cluster() -> (Vec<Braked>, Cluster) {
-    let mut cluster = Cluster::start(3, &[]);
-    let mut nodes = Vec::new();
-    for at in 0..3 {
-        (0..3).for_each(|at| cluster.await_caught_up(at));
-        nodes.push(Braked::replace(&mut cluster, at, Flags::default(), 0));
-        nodes[at].reads.release();
-    }
-    (0..3).for_each(|at| cluster.await_caught_up(at));
-    (nodes, cluster)
-}
-
 #[test]
 fn a_pod_whose_disk_hangs_is_not_ready_unless_all_disks_do() {
-    let (nodes, cluster) = braked_cluster();
+    let (nodes, cluster) = braked_cluster(3);
     let mut client = Client::connect(cluster.address(0));
     nodes[2].syncs.apply();
     assert_eq!(client.ask("INCR count"), "1");

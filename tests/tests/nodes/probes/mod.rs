@@ -3,6 +3,7 @@
 pub(crate) mod braked;
 mod catch_up;
 mod founding;
+mod hung_disks;
 mod loading;
 mod outages;
 
