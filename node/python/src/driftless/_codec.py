@@ -1,8 +1,9 @@
 """Values as `POST /put` stores them, and strings as `POST /command` carries them."""
 
 import json
+from binascii import a2b_qp
 from typing import Any, NoReturn
-from urllib.parse import quote, unquote
+from urllib.parse import quote
 
 #: An argument of a command.
 Word = str | bytes | int | float
@@ -40,7 +41,11 @@ def encode_word(word: Word) -> str | dict[str, str]:
 
 
 def decode_word(word: str | dict[str, str]) -> str:
-    return word if isinstance(word, str) else unquote(word["percent"], errors="surrogateescape")
+    if isinstance(word, str):
+        return word
+    # Quoted-printable has the same escapes. urllib would loop over them in Python.
+    quoted = word["percent"].replace("=", "%3D").replace("%", "=")
+    return a2b_qp(quoted).decode(errors="surrogateescape")
 
 
 def _reject(constant: str) -> NoReturn:
