@@ -108,6 +108,8 @@ impl Answer {
 
 /// Encodes a command at the end of `buffer`.
 pub fn put_command<A: AsRef<[u8]>>(buffer: &mut Vec<u8>, command: &[A]) {
+    // Otherwise the line break behind a large argument would move it once more.
+    buffer.reserve(command.iter().map(|argument| argument.as_ref().len() + 6).sum::<usize>() + 64);
     put_length(buffer, b'*', command.len());
     for argument in command {
         let argument = argument.as_ref();

@@ -24,6 +24,15 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
     Err(io::Error::new(io::ErrorKind::InvalidData, problem))
 }
 
+/// The bytes as they are, if they are UTF-8. This is several times faster than `str::from_utf8`
+/// for a long text that is not ASCII.
+pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
+    match encoding_rs::UTF_8.decode_without_bom_handling_and_without_replacement(bytes)? {
+        Cow::Borrowed(text) => Some(text),
+        Cow::Owned(_) => unreachable!("valid UTF-8 is not converted"),
+    }
+}
+
 /// Drops a byte order mark, and converts UTF-16. Other bytes stay as they are, UTF-8 or not.
 pub fn reader(source: impl Read) -> impl Read {
     DecodeReaderBytesBuilder::new().strip_bom(true).utf8_passthru(true).build(source)

@@ -25,6 +25,8 @@ use crate::proto::kv_client::KvClient;
 /// Interval of HTTP/2 keep-alive pings, and the time limit for their answers.
 const PING_EVERY: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
+/// Largest frame of a response. Each costs a system call on both sides.
+const FRAME_BYTES: u32 = 256 << 10;
 
 /// A stream of bytes in both directions.
 pub(crate) trait Bytes: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -56,7 +58,7 @@ impl Link {
         let stream = connector(address.to_owned()).await;
         let stream = stream.map_err(|error| broken(error.to_string()))?;
         let mut builder = http2::Builder::new(TokioExecutor::new());
-        builder.timer(TokioTimer::new());
+        builder.timer(TokioTimer::new()).max_frame_size(FRAME_BYTES);
         builder.keep_alive_interval(PING_EVERY).keep_alive_timeout(PING_TIMEOUT);
         // A watch may wait for a long time without any traffic.
         builder.keep_alive_while_idle(true);

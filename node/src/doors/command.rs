@@ -1,51 +1,55 @@
 //! Any command and its reply as JSON, for HTTP and lines.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use driftless_core::resp::MOST_ARGUMENTS;
 use percent_encoding::percent_decode_str;
 use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer};
 use serde_json::from_str;
 use serde_json::value::RawValue;
 
-use super::text;
+use super::{escape, text};
 use crate::answer::Answer;
 use crate::bounds::Bounds;
 use crate::local_client::CommandError;
 
-/// A reply that is written as JSON without a second tree of its values.
-pub(super) struct JsonAnswer<'a>(&'a Answer);
+/// The answer to a command as JSON, between two texts, unless that would be too long.
+pub(super) fn answer_between(
+    around: [&str; 2],
+    command: &[&[u8]],
+    answer: &Answer,
+    bounds: Bounds,
+) -> Result<Vec<u8>, CommandError> {
+    let escaped = answer.texts().map(escape::escaped_len).sum();
+    text::check_len(escaped, bounds).map_err(|what| CommandError::too_large(command, &what))?;
+    Ok(text::reply(around, escaped, |json| put_answer(json, answer)))
+}
 
-impl<'a> JsonAnswer<'a> {
-    /// The reply to a command, unless its JSON would be too long.
-    pub(super) fn within(
-        bounds: Bounds,
-        command: &[&[u8]],
-        answer: &'a Answer,
-    ) -> Result<Self, CommandError> {
-        let json = Self(answer);
-        let fits = text::check_len(json.text_bytes(), bounds);
-        fits.map(|()| json).map_err(|what| CommandError::too_large(command, &what))
-    }
-
-    /// The most bytes that its strings take.
-    pub(super) fn text_bytes(&self) -> usize {
-        self.0.texts().map(text::escaped_len).sum()
+/// Appends [`Answer::to_json`], without a second tree of its values.
+fn put_answer(json: &mut Vec<u8>, answer: &Answer) {
+    match answer {
+        Answer::Bulk(bytes) => escape::put_bytes(json, bytes),
+        Answer::Array(items) | Answer::Set(items) => put_list(json, *b"[]", items, put_answer),
+        Answer::Map(pairs) => put_list(json, *b"{}", pairs, |json, (name, value)| {
+            escape::put_string(json, &name.to_json_name());
+            json.push(b':');
+            put_answer(json, value);
+        }),
+        short => serde_json::to_writer(json, &short.to_json()).expect("a vector takes all bytes"),
     }
 }
 
-impl Serialize for JsonAnswer<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0 {
-            Answer::Array(items) | Answer::Set(items) => {
-                serializer.collect_seq(items.iter().map(Self))
-            }
-            Answer::Map(pairs) => serializer
-                .collect_map(pairs.iter().map(|(name, value)| (name.to_json_name(), Self(value)))),
-            single => single.to_json().serialize(serializer),
+fn put_list<T>(json: &mut Vec<u8>, [open, close]: [u8; 2], items: &[T], put: fn(&mut Vec<u8>, &T)) {
+    json.push(open);
+    for (at, item) in items.iter().enumerate() {
+        if at > 0 {
+            json.push(b',');
         }
+        put(json, item);
     }
+    json.push(close);
 }
 
 /// The words of a command, in one buffer: a string for each would take many times their bytes.
@@ -100,17 +104,30 @@ impl<'de> Visitor<'de> for Words {
 /// A word that is not UTF-8, as answers show it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Binary {
-    percent: String,
+struct Binary<'a> {
+    #[serde(borrow)]
+    percent: Cow<'a, str>,
 }
 
 /// Appends a word of a command. A number keeps its digits as they are written.
 fn put_word(json: &str, bytes: &mut Vec<u8>) -> Option<()> {
     match json.as_bytes().first()? {
         b'-' | b'0'..=b'9' => bytes.extend_from_slice(json.as_bytes()),
-        b'{' => bytes.extend(percent_decode_str(&from_str::<Binary>(json).ok()?.percent)),
-        _ if json.contains('\\') => bytes.extend(from_str::<String>(json).ok()?.into_bytes()),
-        _ => bytes.extend_from_slice(from_str::<&str>(json).ok()?.as_bytes()),
+        b'{' => bytes.extend(percent_decode_str(&from_str::<Binary<'_>>(json).ok()?.percent)),
+        _ => bytes.extend_from_slice(text::unquote(json).ok()?.as_bytes()),
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_is_written_as_its_tree_would_be() {
+        let resp = b"*5\r\n%2\r\n$2\r\n\"a\r\n~0\r\n$1\r\n\xff\r\n%0\r\n:1\r\n_\r\n,1.5\r\n$2\r\n\xffa\r\n";
+        let (answer, _) = Answer::parse(resp).unwrap().unwrap();
+        let json = answer_between(["<", ">"], &[], &answer, Bounds::default()).unwrap();
+        assert_eq!(String::from_utf8(json).unwrap(), format!("<{}>", answer.to_json()));
+    }
 }

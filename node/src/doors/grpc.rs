@@ -47,6 +47,8 @@ pub(super) use lobby::serve_guest;
 const SHORT: usize = 16 << 10;
 /// Concurrent requests of one connection.
 const MOST_STREAMS: u32 = 256;
+/// Largest frame of a request. Each costs a system call, and a connection keeps a buffer for one.
+const FRAME_BYTES: u32 = 64 << 10;
 
 /// Length of the HTTP/2 preface, and how long it may take to arrive.
 const PREFACE: usize = 24;
@@ -111,7 +113,7 @@ where
 {
     let Connection { stream, peer, place: _place, .. } = connection;
     let mut builder = http2::Builder::new(Tasks);
-    builder.max_concurrent_streams(MOST_STREAMS);
+    builder.max_concurrent_streams(MOST_STREAMS).max_frame_size(FRAME_BYTES);
     // A simulated network has no such timer.
     #[cfg(not(madsim))]
     builder

@@ -3,6 +3,7 @@
 //! it is. An object needs no line break.
 
 mod framing;
+mod input;
 mod json;
 mod lobby;
 mod options;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::{NodeId, resp};
-use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncRead, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use super::context::{Connection, Context};
@@ -22,6 +23,8 @@ use crate::local_client::{CommandError, Session};
 use crate::memory::{Meter, Metered};
 use crate::net;
 use crate::settings::Followers;
+use crate::unicode::as_text;
+use input::Input;
 pub(super) use lobby::serve_guest;
 
 /// Longest line.
@@ -53,14 +56,20 @@ enum Access {
 /// The answer to a line.
 struct Reply {
     /// The answer, without a line break.
-    line: String,
+    line: Vec<u8>,
     /// Whether the node stops after this answer.
     stop: bool,
 }
 
+impl From<Vec<u8>> for Reply {
+    fn from(line: Vec<u8>) -> Self {
+        Self { line, stop: false }
+    }
+}
+
 impl From<String> for Reply {
     fn from(line: String) -> Self {
-        Self { line, stop: false }
+        line.into_bytes().into()
     }
 }
 
@@ -81,10 +90,10 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
 }
 
 async fn answer_lines(mut client: Client, stream: &mut Draining, meter: &Arc<Meter>) {
-    let mut stream = BufReader::new(Metered::new(stream, meter.clone()));
-    while client.has_line(&mut stream).await {
+    let mut input = Input::new(Metered::new(stream, meter.clone()));
+    while client.has_line(&mut input).await {
         let mut line = Vec::new();
-        let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut stream, &mut line)).await {
+        let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut input, &mut line)).await {
             Ok(Ok(true)) => match framing::content(&line) {
                 None => {
                     meter.release_requests();
@@ -107,9 +116,9 @@ async fn answer_lines(mut client: Client, stream: &mut Draining, meter: &Arc<Met
             reply.unwrap_or_else(|what| error_line(client.context.node, &line, &what).into());
         drop(line);
         let Reply { mut line, stop } = reply;
-        line.push('\n');
-        let sent = stream.write_all(line.as_bytes()).await;
-        if sent.and(stream.flush().await).is_err() || broken {
+        line.push(b'\n');
+        let sent = input.stream.write_all(&line).await;
+        if sent.and(input.stream.flush().await).is_err() || broken {
             return;
         }
         if stop {
@@ -124,8 +133,8 @@ async fn answer_lines(mut client: Client, stream: &mut Draining, meter: &Arc<Met
 
 impl Client {
     /// Waits for the next line, up to the timeout for idle clients.
-    async fn has_line(&self, stream: &mut (impl AsyncBufRead + Unpin)) -> bool {
-        let arrives = async { stream.fill_buf().await.is_ok_and(|bytes| !bytes.is_empty()) };
+    async fn has_line(&self, input: &mut Input<impl AsyncRead + Unpin>) -> bool {
+        let arrives = async { input.fill(0).await.is_ok_and(|bytes| !bytes.is_empty()) };
         match self.context.runtime_settings.client_timeout() {
             Some(most) => timeout(most, arrives).await.unwrap_or(false),
             None => arrives.await,
@@ -136,7 +145,7 @@ impl Client {
     /// is the error to answer with.
     async fn read_line(
         &mut self,
-        stream: &mut (impl AsyncBufRead + Unpin),
+        input: &mut Input<impl AsyncRead + Unpin>,
         line: &mut Vec<u8>,
     ) -> Result<bool, String> {
         // An error may quote the line, with six bytes for a control character.
@@ -147,12 +156,12 @@ impl Client {
                 self.session.admit().await.map_err(|failure| explain(&failure))?;
             }
             while let room @ 1.. = length.saturating_sub(line.len()) {
-                let Ok(arrived) = stream.fill_buf().await else { return Ok(false) };
+                let Ok(arrived) = input.fill(line.len()).await else { return Ok(false) };
                 let arrived = &arrived[..arrived.len().min(room)];
                 let end = framing.end_in(arrived);
                 let count = end.unwrap_or(arrived.len());
                 line.extend_from_slice(&arrived[..count]);
-                stream.consume(count);
+                input.consume(count);
                 if count == 0 || end.is_some() {
                     return Ok(!line.is_empty());
                 }
@@ -162,10 +171,10 @@ impl Client {
     }
 
     async fn answer(&mut self, line: &[u8]) -> Reply {
-        match std::str::from_utf8(line) {
-            Err(_) => error_line(self.context.node, line, "a line must be UTF-8").into(),
-            Ok(text) if text.starts_with('{') => json::answer(self, text).await,
-            Ok(text) => words::answer(self, text).await,
+        match as_text(line) {
+            None => error_line(self.context.node, line, "a line must be UTF-8").into(),
+            Some(text) if text.starts_with('{') => json::answer(self, text).await,
+            Some(text) => words::answer(self, text).await,
         }
     }
 
@@ -228,7 +237,10 @@ fn error_line(node: NodeId, line: &[u8], what: &str) -> String {
 /// Whether a line belongs to an HTTP request. Any web page can make a browser send one, with
 /// commands in its body.
 fn is_http(line: &[u8]) -> bool {
-    let first = line.trim_ascii_start().split(u8::is_ascii_whitespace).next().unwrap_or_default();
+    // The first word of a JSON request may be all of it.
+    let line = line.trim_ascii_start();
+    let start = &line[..line.len().min("host: ".len())];
+    let first = start.split(u8::is_ascii_whitespace).next().unwrap_or_default();
     first.eq_ignore_ascii_case(b"post") || first.eq_ignore_ascii_case(b"host:")
 }
 

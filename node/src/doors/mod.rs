@@ -8,6 +8,7 @@ mod command;
 mod context;
 pub(crate) mod early_writes;
 mod entrance;
+mod escape;
 mod grpc;
 mod hang_up;
 mod http;

@@ -4,44 +4,59 @@
 //! `"Alice"`. The quotes stay if the text inside is JSON itself, such as `"123"`. Other JSON is
 //! stored as it was written. Bytes that are not JSON are shown as a string.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use driftless_core::resp::Size;
+use memchr::memchr2_iter;
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::escape;
 use crate::bounds::Bounds;
 
-/// The bytes to store for a value that a client wrote as `text`, which may be JSON or not.
-pub(super) fn keep(text: &str) -> Vec<u8> {
+/// The text to store for a value that a client wrote as `text`, which may be JSON or not.
+pub(super) fn keep(text: &str) -> Cow<'_, str> {
     let text = text.trim();
-    match serde_json::from_str::<String>(text) {
-        Ok(said) if !is_json(&said) => said.into_bytes(),
-        _ => text.as_bytes().to_vec(),
+    match unquote(text) {
+        Ok(said) if !is_json(&said) => said,
+        _ => text.into(),
     }
 }
 
-/// A stored value as JSON on one line. `None` if it is not UTF-8.
-pub(super) fn show(bytes: &[u8]) -> Option<String> {
-    let text = std::str::from_utf8(bytes).ok()?;
-    if is_json(text) {
-        // JSON has line breaks only between its tokens: inside strings they are escaped.
-        return Some(text.trim().replace(['\r', '\n'], " "));
-    }
-    Some(serde_json::Value::from(text).to_string())
+/// The text of a JSON string. It is copied only if it has escapes.
+pub(super) fn unquote(json: &str) -> serde_json::Result<Cow<'_, str>> {
+    #[derive(Deserialize)]
+    struct Said<'a>(#[serde(borrow)] Cow<'a, str>);
+    serde_json::from_str(json).map(|Said(text)| text)
 }
 
-/// The most bytes that a string takes in JSON, between its quotes. A control character takes six.
-/// In a string that is not UTF-8, each byte may take three.
-pub(super) fn escaped_len(bytes: &[u8]) -> usize {
-    let of = |byte: &u8| match byte {
-        b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,
-        ..b' ' => 6,
-        _ => 1,
-    };
-    match str::from_utf8(bytes) {
-        Ok(_) => bytes.iter().map(of).sum(),
-        Err(_) => r#"{"percent":}"#.len() + 3 * bytes.len(),
+/// Appends a stored value as JSON on one line.
+pub(super) fn show(json: &mut Vec<u8>, text: &str) {
+    if !is_json(text) {
+        return escape::put_string(json, text);
     }
+    let text = text.trim().as_bytes();
+    let start = json.len();
+    json.extend_from_slice(text);
+    // JSON has line breaks only between its tokens: inside strings they are escaped.
+    for at in memchr2_iter(b'\r', b'\n', text) {
+        json[start + at] = b' ';
+    }
+}
+
+/// A reply of two texts, and of about `bytes` between them, which `put` appends.
+pub(super) fn reply(
+    [head, tail]: [&str; 2],
+    bytes: usize,
+    put: impl FnOnce(&mut Vec<u8>),
+) -> Vec<u8> {
+    // Quotes, brackets and a line break must not make a long reply move.
+    let mut reply = Vec::with_capacity(head.len() + bytes + tail.len() + 64);
+    reply.extend_from_slice(head.as_bytes());
+    put(&mut reply);
+    reply.extend_from_slice(tail.as_bytes());
+    reply
 }
 
 /// Refuses strings that take this many bytes in JSON, before the JSON is built. `Err` completes
@@ -68,6 +83,12 @@ pub(super) fn is_json(text: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn shown(text: &str) -> String {
+        let mut json = Vec::new();
+        show(&mut json, text);
+        String::from_utf8(json).unwrap()
+    }
+
     #[test]
     fn a_value_is_shown_as_it_was_written() {
         for text in [
@@ -82,7 +103,7 @@ mod tests {
             "null",
             r#"[1, "two", null]"#,
         ] {
-            assert_eq!(show(&keep(text)).as_deref(), Some(text), "{text}");
+            assert_eq!(shown(&keep(text)), text, "{text}");
         }
     }
 
@@ -97,10 +118,9 @@ mod tests {
 
     #[test]
     fn redis_clients_see_strings_without_quotes() {
-        assert_eq!(keep(r#""Alice""#), b"Alice");
-        assert_eq!(keep("my value"), b"my value");
-        assert_eq!(show(b"my value").as_deref(), Some(r#""my value""#));
-        assert_eq!(show(b"{\n \"a\": 1\n}").as_deref(), Some("{  \"a\": 1 }"));
-        assert_eq!(show(b"\xff"), None);
+        assert_eq!(keep(r#""Alice""#), "Alice");
+        assert_eq!(keep("my value"), "my value");
+        assert_eq!(shown("my value"), r#""my value""#);
+        assert_eq!(shown("{\r\n \"a\": 1\n}\n"), "{   \"a\": 1 }");
     }
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use driftless_core::command::Counting;
 use driftless_core::store::Type;
-use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value, json};
 
-use super::text;
+use super::{escape, text};
 use crate::answer::Answer;
 use crate::bounds::Bounds;
 use crate::local_client::{CommandError, Expiry, Session, unexpected};
+use crate::unicode::as_text;
 use crate::value::{Shape, elements, entries};
 
 /// Longest JSON of a collection.
@@ -23,29 +23,38 @@ pub(super) enum Found {
     /// A string.
     Text(Vec<u8>),
     /// A collection or a document, as JSON. A document keeps its text, and so all its digits.
-    Json { type_name: &'static str, json: Box<RawValue> },
+    Json { type_name: &'static str, json: Vec<u8> },
 }
 
-/// Refuses strings whose JSON would be too long.
+impl Found {
+    /// A reply with this value between two texts. `put_text` writes a string. `None` if that is not
+    /// UTF-8.
+    pub(super) fn between(
+        &self,
+        around: [&str; 2],
+        put_text: fn(&mut Vec<u8>, &str),
+        bounds: Bounds,
+    ) -> Result<Option<Vec<u8>>, CommandError> {
+        Ok(match self {
+            Self::Json { json, .. } => {
+                Some(text::reply(around, json.len(), |reply| reply.extend_from_slice(json)))
+            }
+            Self::Text(value) => {
+                let escaped = check_shown([value.as_slice()], bounds)?;
+                as_text(value).map(|it| text::reply(around, escaped, |reply| put_text(reply, it)))
+            }
+        })
+    }
+}
+
+/// Refuses strings whose JSON would be too long. Returns the most bytes that they take in it.
 pub(super) fn check_shown<'t>(
     texts: impl IntoIterator<Item = &'t [u8]>,
     bounds: Bounds,
-) -> Result<(), CommandError> {
-    let escaped = texts.into_iter().map(text::escaped_len).sum();
+) -> Result<usize, CommandError> {
+    let escaped = texts.into_iter().map(escape::escaped_len).sum();
     let too_long = |what| CommandError::Invalid(format!("the answer has {what}"));
-    text::check_len(escaped, bounds).map_err(too_long)
-}
-
-/// Like [`find`], for a value that is shown as JSON.
-pub(super) async fn find_shown(
-    session: &mut Session,
-    key: &[u8],
-) -> Result<Option<(Found, Expiry)>, CommandError> {
-    let found = find(session, key).await?;
-    if let Some((Found::Text(value), _)) = &found {
-        check_shown([value.as_slice()], session.bounds())?;
-    }
-    Ok(found)
+    text::check_len(escaped, bounds).map(|()| escaped).map_err(too_long)
 }
 
 /// Reads the value of a key and its expiry.
@@ -115,7 +124,7 @@ async fn find_collection(
     let Some(expiry) = expiry_of(session, key).await? else { return Ok(None) };
     let kind = match shape {
         Shape::Plain(kind) => kind,
-        Shape::Module(_) => return shown_document(shape, &answer, expiry),
+        Shape::Module(_) => return shown_document(shape, answer, expiry),
     };
     if kind == Type::Stream {
         return shown(kind, stream_to_json(answer), expiry);
@@ -139,8 +148,8 @@ fn shown(
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
     let not_text = || CommandError::Invalid("the collection has elements that are not text".into());
     let value = json.ok_or_else(not_text)?;
-    let json = to_raw_value(&value).expect("a value has a text");
-    if json.get().len() > MOST_JSON {
+    let json = value.to_string().into_bytes();
+    if json.len() > MOST_JSON {
         return Err(too_long(Shape::Plain(kind)));
     }
     Ok(Some((Found::Json { type_name: kind.name(), json }, expiry)))
@@ -148,17 +157,16 @@ fn shown(
 
 fn shown_document(
     shape: Shape,
-    answer: &Answer,
+    answer: Answer,
     expiry: Expiry,
 ) -> Result<Option<(Found, Expiry)>, CommandError> {
     let json = match answer {
         // The key was deleted meanwhile.
         Answer::Null => return Ok(None),
         Answer::Bulk(text) if text.len() > MOST_JSON => return Err(too_long(shape)),
-        Answer::Bulk(text) => serde_json::from_slice(text).ok(),
-        _ => None,
+        Answer::Bulk(text) => text,
+        other => return Err(unexpected(&other)),
     };
-    let json = json.ok_or_else(|| unexpected(answer))?;
     Ok(Some((Found::Json { type_name: shape.name(), json }, expiry)))
 }
 

@@ -385,6 +385,12 @@ impl Connection {
         if self.is_broken() {
             return Ok(());
         }
+        if let Transport::Direct(Stream::Local { pipe, .. }) = &self.transport
+            && self.outgoing.is_empty()
+            && pipe.give(bytes)
+        {
+            return Ok(());
+        }
         if bytes.len() < MOVED_AT_ONCE {
             return self.send(bytes);
         }

@@ -5,10 +5,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncWrite as _, DuplexStream};
+use tokio::io::AsyncWrite as _;
 
 use super::rdb_transfer;
 use crate::inbox::Inbox;
+use crate::local_client::Pipe;
 use crate::net;
 
 #[derive(Debug)]
@@ -18,7 +19,7 @@ pub(super) enum Stream {
     /// A pipe to a task of this process, which translates for a client of another protocol.
     Local {
         /// The pipe.
-        pipe: DuplexStream,
+        pipe: Pipe,
         /// Remote and local address of that client's connection.
         /// `None`: the node itself is the client.
         addresses: Option<(String, String)>,

@@ -10,11 +10,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use driftless_core::command::connection::{NodeAddress, Saves};
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, Liveness, NodeId, ReadToken, SecretOutcome, SyncToken, WorkDone};
-use tokio::io::DuplexStream;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 pub(crate) use ready::{ReadyQueue, ReadyWaker, Token};
 
+use crate::local_client::Pipe;
 use crate::net::Detached;
 
 /// A note to an engine.
@@ -57,12 +57,12 @@ pub(crate) enum Note {
     /// A client of another protocol. A task of this process translates for it.
     LocalClient {
         /// Carries commands in and answers out.
-        pipe: DuplexStream,
+        pipe: Pipe,
         /// Remote and local address of the client's connection.
         addresses: (String, String),
     },
     /// A client for the work of the node itself, with all permissions.
-    OwnClient(DuplexStream),
+    OwnClient(Pipe),
     /// The state of the backups that the node writes.
     Saves(Box<Saves>),
     /// The result of checking passwords.

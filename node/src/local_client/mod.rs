@@ -8,6 +8,7 @@
 
 mod commands;
 mod key_range;
+mod pipe;
 mod watch;
 
 use std::future::poll_fn;
@@ -19,13 +20,14 @@ use std::task::{Context, Waker};
 
 use driftless_core::command::Counting;
 use driftless_core::resp::Extent;
-use tokio::io::{AsyncRead as _, AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadBuf};
+use tokio::io::{AsyncRead as _, AsyncReadExt as _, AsyncWriteExt as _, ReadBuf};
 use tokio::sync::oneshot;
 
 pub(crate) use commands::unexpected;
 pub use commands::{CommandError, Login, check_fits};
 pub(crate) use commands::{Expiry, starts_with};
 pub(crate) use key_range::KeyRange;
+pub(crate) use pipe::Pipe;
 pub(crate) use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
 use crate::answer::{Answer, put_command};
@@ -33,8 +35,10 @@ use crate::bounds::Bounds;
 use crate::inbox::{Inbox, Note};
 use crate::memory::{Claim, MODEST_BYTES, Meter, Need};
 
-/// Capacity of a pipe in each direction. It keeps that memory once it has needed it.
-const PIPE_BYTES: usize = 16 << 10;
+/// Capacity of a pipe for commands. A door has claimed their memory with its request.
+const COMMAND_BYTES: usize = 256 << 10;
+/// The same for replies, without a claim.
+const REPLY_BYTES: usize = 16 << 10;
 
 /// Opens sessions with the engines, in turn.
 #[derive(Debug)]
@@ -50,9 +54,11 @@ pub(crate) struct LocalClients {
 /// The session is then unusable.
 #[derive(Debug)]
 pub(crate) struct Session {
-    pipe: DuplexStream,
+    pipe: Pipe,
     commands: Vec<u8>,
     arrived: Vec<u8>,
+    /// The arrived bytes of answers that were returned.
+    used: usize,
     /// Answers that have not arrived yet.
     pending: usize,
     /// Its acknowledgement level, as CLIENT ACK has taken it.
@@ -87,9 +93,9 @@ impl LocalClients {
         self.connect(Note::OwnClient)
     }
 
-    fn connect(&self, note: impl FnOnce(DuplexStream) -> Note) -> Session {
+    fn connect(&self, note: impl FnOnce(Pipe) -> Note) -> Session {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.engines.len();
-        let (pipe, theirs) = tokio::io::duplex(PIPE_BYTES);
+        let (pipe, theirs) = Pipe::pair(COMMAND_BYTES, REPLY_BYTES);
         self.engines[at].push(note(theirs));
         let commands = Vec::new();
         let arrived = Vec::new();
@@ -98,6 +104,7 @@ impl LocalClients {
             pipe,
             commands,
             arrived,
+            used: 0,
             pending: 0,
             ack: None,
             bounds,
@@ -124,6 +131,7 @@ impl Session {
     /// Counts the next replies as a response of this connection. They are read only if there is
     /// room.
     pub(crate) fn begin_response(&mut self, meter: &Meter) {
+        self.pipe.accept_buffers(|| meter.claim_for_replies());
         self.response = Some((meter.begin(), 0));
     }
 
@@ -191,25 +199,51 @@ impl Session {
     async fn answer_within(&mut self, most: usize) -> io::Result<Option<Answer>> {
         let mut extent = Extent::default();
         let used = loop {
-            match extent.advance(&self.arrived) {
+            match extent.advance(&self.arrived[self.used..]) {
                 Ok(Some(used)) => break used,
-                Ok(None) => self.make_room().await,
+                Ok(None) => self.read().await?,
                 Err(_) => return Err(io::ErrorKind::InvalidData.into()),
             }
-            if self.pipe.read_buf(&mut self.arrived).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
         };
-        let answer = if extent.values() > most { None } else { Answer::parse(&self.arrived)? };
+        let bytes = &self.arrived[self.used..];
+        let answer = if extent.values() > most { None } else { Answer::parse(bytes)? };
         self.pending -= 1;
         if let Some((_, bytes)) = &mut self.response {
             *bytes += used;
         }
-        self.arrived.drain(..used);
-        if self.arrived.capacity() > MODEST_BYTES {
-            self.arrived.shrink_to_fit();
+        self.used += used;
+        // A short rest is worth a copy, which frees a large buffer.
+        if self.arrived.len() - self.used <= MODEST_BYTES {
+            self.drop_used();
         }
         Ok(answer.map(|(answer, _)| answer))
+    }
+
+    /// Reads more bytes of replies.
+    async fn read(&mut self) -> io::Result<()> {
+        self.drop_used();
+        if self.arrived.is_empty()
+            && let Some((claim, before)) = &mut self.response
+            && let Some(whole) = self.pipe.take_buffer(|bytes| claim.set(*before + bytes)).await
+        {
+            self.arrived = whole;
+            return Ok(());
+        }
+        self.make_room().await;
+        match self.pipe.read_buf(&mut self.arrived).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn drop_used(&mut self) {
+        match std::mem::take(&mut self.used) {
+            0 => (),
+            used if self.arrived.capacity() > MODEST_BYTES => {
+                self.arrived = self.arrived[used..].to_vec();
+            }
+            used => drop(self.arrived.drain(..used)),
+        }
     }
 
     /// Grows the buffer for replies if it is full.

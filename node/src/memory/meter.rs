@@ -82,6 +82,11 @@ impl Meter {
         let mut state = lock(&self.state);
         state.running += 1;
         state.input.excuse(true);
+        self.claim_for_replies()
+    }
+
+    /// A claim for replies that the client cannot read yet.
+    pub(crate) fn claim_for_replies(&self) -> Claim {
         let mut response = self.responses.claim(self.owner.clone());
         response.excuse(true);
         response

@@ -125,7 +125,7 @@ struct Entry {
 }
 
 impl Pool {
-    pub(super) fn new(share: usize, most: usize) -> Arc<Self> {
+    pub(crate) fn new(share: usize, most: usize) -> Arc<Self> {
         let state = Mutex::new(State { share, most, ..State::default() });
         Arc::new(Self { is_tight: false.into(), state })
     }
@@ -308,6 +308,16 @@ impl Claim {
             }
             Poll::Pending
         })
+    }
+
+    /// Grows to at least `bytes` if that needs neither a wait nor the overdraft.
+    pub(crate) fn try_grow(&mut self, bytes: usize) -> bool {
+        let was_open = self.is_open();
+        let has_grown = self.change(|state, id| state.try_grow(id, bytes, Need::Ahead));
+        if !has_grown && !was_open {
+            self.set(0);
+        }
+        has_grown
     }
 
     /// Sets the bytes that the buffer has now. Unless they are fewer, it keeps its place in line.

@@ -12,7 +12,7 @@ use driftless_core::resp::MOST_ARGUMENTS;
 
 use super::body;
 use super::problem::Problem;
-use crate::doors::command::{JsonAnswer, Words};
+use crate::doors::command::{Words, answer_between};
 use crate::doors::hang_up::HangUp;
 use crate::doors::session::{Sessions, with_ack};
 use crate::local_client::check_fits;
@@ -36,10 +36,6 @@ pub(super) async fn run(
         hang_up.check_read()?;
     }
     let answer = sessions.session(&headers).await?.run(&words).await?;
-    let answer = JsonAnswer::within(bounds, &words, &answer)?;
-    let mut json = Vec::with_capacity(answer.text_bytes() + 64);
-    json.extend_from_slice(br#"{"answer":"#);
-    serde_json::to_writer(&mut json, &answer).expect("a vector takes all bytes");
-    json.push(b'}');
+    let json = answer_between([r#"{"answer":"#, "}"], &words, &answer, bounds)?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }

@@ -77,7 +77,7 @@ pub(super) async fn put(
         Some(ttl) => Expiry::After(span(ttl)?),
     };
     let mut session = sessions.session(&headers).await?;
-    session.set(key.as_bytes(), &text::keep(value.get()), expiry).await?;
+    session.set(key.as_bytes(), text::keep(value.get()).as_bytes(), expiry).await?;
     let node = context.status.server_of(key.as_bytes());
     let done = json!({"status": "ok", "key": key, "node_id": super::cluster::name(node)});
     Ok(names::show(&context, done).into_response())
@@ -100,24 +100,23 @@ pub(super) async fn get(
     let found = value::find(&mut session, &key).await?;
     let (found, expiry) = found.ok_or_else(|| no_such_key(&key))?;
     let wants = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
-    let (kind, value) = match found {
-        Found::Json { type_name, json } => (format!(r#""type":"{type_name}","#), json.to_string()),
+    let kind = match found {
+        Found::Json { type_name, .. } => format!(r#""type":"{type_name}","#),
         Found::Text(value) if wants.is_some_and(|wants| wants.contains(BYTES)) => {
             return Ok(([(header::CONTENT_TYPE, BYTES)], value).into_response());
         }
-        Found::Text(value) => {
-            value::check_shown([value.as_slice()], sessions.bounds())?;
-            let detail = "The value is not text: request it with Accept: application/octet-stream";
-            let problem = || Problem::new(StatusCode::NOT_ACCEPTABLE, detail);
-            (String::new(), text::show(&value).ok_or_else(problem)?)
-        }
+        Found::Text(_) => String::new(),
     };
     let ttl = match expiry {
         Expiry::Never => "null".to_owned(),
         Expiry::After(left) => left.as_secs_f64().to_string(),
     };
     // The value is inserted as text. Parsing it could change its numbers.
-    let body = format!(r#"{{"key":{},{kind}"value":{value},"ttl":{ttl}}}"#, key::to_json(&key));
+    let head = format!(r#"{{"key":{},{kind}"value":"#, key::to_json(&key));
+    let tail = format!(r#","ttl":{ttl}}}"#);
+    let body = found.between([&head, &tail], text::show, sessions.bounds())?;
+    let detail = "The value is not text: request it with Accept: application/octet-stream";
+    let body = body.ok_or_else(|| Problem::new(StatusCode::NOT_ACCEPTABLE, detail))?;
     Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 

@@ -1,5 +1,7 @@
 //! Finds the end of a request: a line break, or the closing brace of a JSON object.
 
+use memchr::{memchr, memchr3};
+
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A request without the mark and the spaces around it. `None` for an empty line or a comment.
@@ -44,7 +46,11 @@ enum Place {
 impl Framing {
     /// Takes the next bytes. If the request ends in them, returns how many belong to it.
     pub(super) fn end_in(&mut self, bytes: &[u8]) -> Option<usize> {
-        for (at, &byte) in bytes.iter().enumerate() {
+        let mut next = 0;
+        while let Some(skipped) = self.find_next(&bytes[next..]) {
+            let at = next + skipped;
+            let byte = bytes[at];
+            next = at + 1;
             match (&mut *self, byte) {
                 (Self::Object(object), b'\n') => {
                     if !object.takes_line_break() {
@@ -66,6 +72,17 @@ impl Framing {
             }
         }
         matches!(self, Self::Closed).then_some(bytes.len())
+    }
+
+    /// The position of the first byte that may change the progress.
+    fn find_next(&self, bytes: &[u8]) -> Option<usize> {
+        match self {
+            Self::Line => memchr(b'\n', bytes),
+            Self::Object(Object { place: Place::InString, .. }) => {
+                memchr3(b'"', b'\\', b'\n', bytes)
+            }
+            Self::Start | Self::Object(_) | Self::Closed => (!bytes.is_empty()).then_some(0),
+        }
     }
 }
 

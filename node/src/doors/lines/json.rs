@@ -3,19 +3,19 @@
 
 mod table;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use driftless_core::command::{CommandId, Counting};
 use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
+use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
-use super::super::text;
-use super::super::value::{self, Found};
+use super::super::{escape, text, value};
 use super::{Access, Client, Reply, explain, options};
 use crate::answer::bytes_to_json;
 use crate::local_client::{CommandError, Expiry, Login, Session};
@@ -29,10 +29,11 @@ const MOST_KEYS: usize = 100_000;
 const MOST_PARSED: usize = 64 << 10;
 
 #[derive(Deserialize)]
-struct Request {
+struct Request<'a> {
     command: String,
     key: Option<String>,
-    value: Option<Box<RawValue>>,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
     /// In seconds.
     #[serde(alias = "seconds")]
     ttl: Option<f64>,
@@ -42,19 +43,9 @@ struct Request {
     password: Option<String>,
 }
 
-/// The reply to GET. A [`Value`] would change the numbers of a document, and limit its depth.
-#[derive(Serialize)]
-struct Got<'a> {
-    status: &'static str,
-    key: &'a str,
-    value: Box<RawValue>,
-    ttl: Option<Value>,
-    server_id: u32,
-}
-
 pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
     let node = client.context.node;
-    let request: Request = match serde_json::from_str(line) {
+    let request: Request<'_> = match serde_json::from_str(line) {
         Ok(request) => request,
         Err(problem) => return error(node, None, &invalid(&problem)).into(),
     };
@@ -79,21 +70,21 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
             error(node, request.key.as_deref(), &text)
         }
         "GET" | "SET" | "DELETE" | "EXPIRE" if !is_batch => match &request.key {
-            Some(key) => on_key(client, &command, key, &request).await,
+            Some(key) => return on_key(client, &command, key, &request).await,
             None => error(node, None, "Key is required"),
         },
-        _ => {
-            let reply = table::run(client, line).await;
-            reply.unwrap_or_else(|what| error(node, request.key.as_deref(), &what))
-        }
+        _ => match table::run(client, line).await {
+            Ok(reply) => return reply.into(),
+            Err(what) => error(node, request.key.as_deref(), &what),
+        },
     };
     line.into()
 }
 
-async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request) -> String {
+async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request<'_>) -> Reply {
     let access = if command == "GET" { Access::Read } else { Access::Write };
     if let Err(refusal) = client.check_serves(key.as_bytes(), access).await {
-        return error(client.context.node, Some(key), &refusal);
+        return error(client.context.node, Some(key), &refusal).into();
     }
     if command == "GET" {
         return get(client, key).await;
@@ -102,33 +93,33 @@ async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request
     // The leader may have changed during the command.
     let server = client.context.status.server_of(key.as_bytes());
     match done {
-        Ok(fields) => success(server, fields),
-        Err(what) => error(server, Some(key), &what),
+        Ok(fields) => success(server, fields).into(),
+        Err(what) => error(server, Some(key), &what).into(),
     }
 }
 
-async fn get(client: &mut Client, key: &str) -> String {
-    let found = value::find_shown(&mut client.session, key.as_bytes()).await;
+async fn get(client: &mut Client, key: &str) -> Reply {
+    let found = value::find(&mut client.session, key.as_bytes()).await;
     // The leader may have changed during the command.
     let server = client.context.status.server_of(key.as_bytes());
+    let failure = |what: &str| error(server, Some(key), what).into();
     let (found, expiry) = match found {
         Ok(Some(found)) => found,
-        Ok(None) => return error(server, Some(key), MISSING),
-        Err(why) => return error(server, Some(key), &explain(&why)),
-    };
-    let value = match found {
-        Found::Json { json, .. } => json,
-        Found::Text(value) => match str::from_utf8(&value) {
-            Ok(text) => to_raw_value(text).expect("a string has a JSON text"),
-            Err(_) => return error(server, Some(key), "The value is not text"),
-        },
+        Ok(None) => return failure(MISSING),
+        Err(why) => return failure(&explain(&why)),
     };
     let ttl = match expiry {
-        Expiry::Never => None,
-        Expiry::After(span) => Some(in_seconds(span)),
+        Expiry::Never => Value::Null,
+        Expiry::After(span) => in_seconds(span),
     };
-    let got = Got { status: "success", key, value, ttl, server_id: server.0 };
-    serde_json::to_string(&got).expect("each field has a JSON text")
+    // A `Value` would change the numbers of a document, and limit its depth.
+    let head = format!(r#"{{"status":"success","key":{},"value":"#, Value::from(key));
+    let tail = format!(r#","ttl":{ttl},"server_id":{}}}"#, server.0);
+    match found.between([&head, &tail], escape::put_string, client.session.bounds()) {
+        Ok(Some(reply)) => reply.into(),
+        Ok(None) => failure("The value is not text"),
+        Err(why) => failure(&explain(&why)),
+    }
 }
 
 /// Runs a write to a key. Returns the fields of the answer, or the text of an error.
@@ -136,7 +127,7 @@ async fn run(
     session: &mut Session,
     command: &str,
     key: &str,
-    request: &Request,
+    request: &Request<'_>,
 ) -> Result<Value, String> {
     let name = key.as_bytes();
     let missing = || MISSING.to_owned();
@@ -170,13 +161,13 @@ async fn run(
 
 /// The text to store for a JSON value. A string loses its quotes, and other JSON its spaces. A long
 /// array or object stays as it is written.
-fn stored(json: &str) -> Result<String, String> {
+fn stored(json: &str) -> Result<Cow<'_, str>, String> {
     if json.len() > MOST_PARSED && json.starts_with(['[', '{']) {
-        return Ok(json.to_owned());
+        return Ok(json.into());
     }
     let invalid = |problem| invalid(&problem);
     if json.starts_with('"') {
-        return serde_json::from_str(json).map_err(invalid);
+        return text::unquote(json).map_err(invalid);
     }
     // Only strings are parsed, so numbers keep their digits.
     let mut stored = String::new();
@@ -185,7 +176,7 @@ fn stored(json: &str) -> Result<String, String> {
         let (plain, quoted) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
         stored.extend(plain.split_ascii_whitespace());
         let mut strings = serde_json::Deserializer::from_str(quoted).into_iter::<Value>();
-        let Some(string) = strings.next() else { return Ok(stored) };
+        let Some(string) = strings.next() else { return Ok(stored.into()) };
         stored += &string.map_err(invalid)?.to_string();
         rest = &quoted[strings.byte_offset()..];
     }
@@ -203,7 +194,7 @@ fn in_seconds(span: Duration) -> Value {
     Value::from(span.as_millis().div_ceil(1_000) as u64)
 }
 
-async fn authenticate(client: &mut Client, request: &Request) -> String {
+async fn authenticate(client: &mut Client, request: &Request<'_>) -> String {
     let node = client.context.node;
     let given = |word: &Option<String>| word.clone().unwrap_or_default();
     let login = Login::new(&given(&request.user), &given(&request.password));
@@ -306,7 +297,7 @@ async fn led_keys(client: &mut Client) -> Result<(Vec<Vec<u8>>, bool), CommandEr
         let counting = if cursor == 0 { Counting::Counted } else { Counting::Uncounted };
         let (next, found) = client.session.scan(counting, cursor, b"*", SCAN_COUNT).await?;
         let led = found.iter().filter(|key| status.server_of(key) == node);
-        escaped += led.clone().map(|key| text::escaped_len(key)).sum::<usize>();
+        escaped += led.clone().map(|key| escape::escaped_len(key)).sum::<usize>();
         let fits = text::check_len(escaped, client.session.bounds());
         fits.map_err(|what| CommandError::too_large(&["KEYS"], &what))?;
         keys.extend(led.cloned());

@@ -3,8 +3,7 @@
 use driftless_core::Role;
 use serde_json::json;
 
-use super::super::text;
-use super::super::value::{self, Found};
+use super::super::{text, value};
 use super::{Access, Client, Reply, explain, options};
 use crate::local_client::{CommandError, Expiry, Login};
 
@@ -32,11 +31,13 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
                     "SET takes no options here, so {option} would be part of the value: use a Redis \
                      client or a JSON request with args, or put the value in double quotes"
                 )),
-                None => on_key(client, key, KeyCommand::Set(value)).await,
+                None => return on_key(client, key, KeyCommand::Set(value)).await,
             }
         }
-        ("GET", key, "") if !key.is_empty() => on_key(client, key, KeyCommand::Get).await,
-        ("DELETE", key, "") if !key.is_empty() => on_key(client, key, KeyCommand::Delete).await,
+        ("GET", key, "") if !key.is_empty() => return on_key(client, key, KeyCommand::Get).await,
+        ("DELETE", key, "") if !key.is_empty() => {
+            return on_key(client, key, KeyCommand::Delete).await;
+        }
         ("SET", ..) => error("usage: SET <key> <value>"),
         ("GET", ..) => error("usage: GET <key>"),
         ("DELETE", ..) => error("usage: DELETE <key>"),
@@ -60,7 +61,7 @@ async fn shutdown(client: &mut Client) -> Reply {
         Ok(_) => return error("the node did not answer").into(),
     }
     let line = json!({"status": "OK", "message": "Shutting down"}).to_string();
-    Reply { line, stop: true }
+    Reply { line: line.into(), stop: true }
 }
 
 enum KeyCommand<'a> {
@@ -69,42 +70,34 @@ enum KeyCommand<'a> {
     Delete,
 }
 
-async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> String {
+async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> Reply {
     let access = if matches!(asked, KeyCommand::Get) { Access::Read } else { Access::Write };
     if let Err(refusal) = client.check_serves(key.as_bytes(), access).await {
-        return error(&refusal);
+        return error(&refusal).into();
     }
     let session = &mut client.session;
     let name = key.as_bytes();
+    let missing = || error(&format!("Key '{key}' not found")).into();
     let done = match asked {
         KeyCommand::Set(value) => {
-            let done = session.set(name, &text::keep(value), Expiry::Never).await;
-            done.map(|()| {
-                json!({"status": "OK", "message": format!("Key '{key}' set")}).to_string()
-            })
+            let done = session.set(name, text::keep(value).as_bytes(), Expiry::Never).await;
+            let message = format!("Key '{key}' set");
+            done.map(|()| json!({"status": "OK", "message": message}).to_string().into())
         }
-        KeyCommand::Get => {
-            let found = value::find_shown(session, name).await;
-            let shown = |(found, _)| match found {
-                Found::Text(value) => text::show(&value),
-                Found::Json { json, .. } => Some(json.to_string()),
-            };
-            found.map(|found| match found.map(shown) {
-                // The value is inserted as text. Parsing it could change its numbers.
-                Some(Some(value)) => format!(r#"{{"status":"OK","value":{value}}}"#),
-                Some(None) => error(&format!("The value of '{key}' is not text")),
-                None => error(&format!("Key '{key}' not found")),
+        KeyCommand::Get => value::find(session, name).await.and_then(|found| {
+            let Some((found, _)) = found else { return Ok(missing()) };
+            // The value is inserted as text. Parsing it could change its numbers.
+            let around = [r#"{"status":"OK","value":"#, "}"];
+            Ok(match found.between(around, text::show, session.bounds())? {
+                Some(reply) => reply.into(),
+                None => error(&format!("The value of '{key}' is not text")).into(),
             })
-        }
+        }),
         KeyCommand::Delete => session.delete(name).await.map(|was_there| {
-            if was_there {
-                json!({"status": "OK"}).to_string()
-            } else {
-                error(&format!("Key '{key}' not found"))
-            }
+            if was_there { json!({"status": "OK"}).to_string().into() } else { missing() }
         }),
     };
-    done.unwrap_or_else(|failure| error(&explain(&failure)))
+    done.unwrap_or_else(|failure| error(&explain(&failure)).into())
 }
 
 async fn authenticate(client: &mut Client, user: &str, password: &str) -> String {

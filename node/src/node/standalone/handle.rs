@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use driftless_core::EngineId;
 use driftless_core::room::Occupancy;
-use tokio::io::{copy_bidirectional_with_sizes, duplex};
+use tokio::io::copy_bidirectional_with_sizes;
 use tokio::task::spawn_blocking;
 
 use crate::inbox::{Inbox, Note};
+use crate::local_client::Pipe;
 use crate::node::Node;
 use crate::standalone::{Host, Running};
 use crate::status::NodeStatus;
@@ -54,7 +55,7 @@ impl Running for Handle {
         ours.set_nonblocking(true)?;
         let _context = self.runtime.enter();
         let mut ours = tokio::net::UnixStream::from_std(ours)?;
-        let (mut pipe, of_engine) = duplex(PIPE_BYTES);
+        let (mut pipe, of_engine) = Pipe::pair(PIPE_BYTES, PIPE_BYTES);
         self.engines[0].push(Note::OwnClient(of_engine));
         self.runtime.spawn(async move {
             // The host learns of a failure when its end closes.

@@ -3,11 +3,12 @@
 use driftless_core::command::spec::flag::READONLY;
 use driftless_core::command::{Unresolved, resolve};
 use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::{invalid, stored};
-use crate::doors::command::{JsonAnswer, Words};
+use crate::doors::command::{Words, answer_between};
 use crate::doors::lines::{Access, Client, explain};
 use crate::local_client::check_fits;
 
@@ -25,17 +26,8 @@ struct Request<'a> {
     args: Words,
 }
 
-#[derive(Serialize)]
-struct Success<'a> {
-    status: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<&'a str>,
-    result: JsonAnswer<'a>,
-    server_id: u32,
-}
-
 /// Runs a request. Returns the reply, or the text of an error.
-pub(super) async fn run(client: &mut Client, line: &str) -> Result<String, String> {
+pub(super) async fn run(client: &mut Client, line: &str) -> Result<Vec<u8>, String> {
     let request: Request<'_> = serde_json::from_str(line).map_err(|problem| invalid(&problem))?;
     let Request { command, key, field, value, args } = request;
     if args.has_more() {
@@ -50,11 +42,12 @@ pub(super) async fn run(client: &mut Client, line: &str) -> Result<String, Strin
     check_fits(&words).map_err(|why| explain(&why))?;
     client.check_serves(first_key.unwrap_or_default(), access).await?;
     let answer = client.session.run_typed(&words).await.map_err(|why| explain(&why))?;
-    let result = JsonAnswer::within(client.session.bounds(), &words, &answer);
-    let result = result.map_err(|why| explain(&why))?;
     let server = first_key.map_or(client.context.node, |key| client.context.status.server_of(key));
-    let success = Success { status: "success", key: key.as_deref(), result, server_id: server.0 };
-    Ok(serde_json::to_string(&success).expect("all names of fields are strings"))
+    let key = key.as_deref().map_or_default(|key| format!(r#""key":{},"#, Value::from(key)));
+    let head = format!(r#"{{"status":"success",{key}"result":"#);
+    let tail = format!(r#","server_id":{}}}"#, server.0);
+    let reply = answer_between([&head, &tail], &words, &answer, client.session.bounds());
+    reply.map_err(|why| explain(&why))
 }
 
 /// What decides the server of a command.
