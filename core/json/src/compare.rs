@@ -2,22 +2,24 @@
 
 use core::cmp::Ordering;
 
+use crate::children::SortedChildren;
 use crate::limit::{Limit, Steps, VALUE_STEPS};
-use crate::value::{Kind, SortedChildren, Value};
+use crate::value::{Kind, Value};
 
 impl Value<'_> {
     /// Whether two values are the same, apart from the order of members. `2` is not `2.0`.
     pub fn equals(self, other: Value<'_>, steps: &mut Steps) -> Result<bool, Limit> {
         // The order of members does not change the length of the text.
-        if self.text().len() != other.text().len() || self.kind() != other.kind() {
+        if self.size() != other.size() || self.kind() != other.kind() {
             return Ok(false);
         }
-        steps.take(self.text().len())?;
-        if self.text() == other.text() {
+        steps.take(self.size())?;
+        let texts = [self.text(), other.text()];
+        if texts[0] == texts[1] {
             return Ok(true);
         }
-        let ours = SortedChildren::of(self, steps)?;
-        let theirs = SortedChildren::of(other, steps)?;
+        let ours = SortedChildren::of(Value::root(&texts[0]), steps)?;
+        let theirs = SortedChildren::of(Value::root(&texts[1]), steps)?;
         if ours.len() == 0 || ours.len() != theirs.len() {
             return Ok(false);
         }
@@ -39,11 +41,11 @@ pub(crate) fn order(
     steps.take(VALUE_STEPS)?;
     match (left.kind(), right.kind()) {
         (Kind::Number, Kind::Number) => {
-            steps.take(left.text().len() + right.text().len())?;
+            steps.take(left.size() + right.size())?;
             Ok(left.number().zip(right.number()).and_then(|(left, right)| left.order(right)))
         }
         (Kind::String, Kind::String) => {
-            steps.take(left.text().len() + right.text().len())?;
+            steps.take(left.size() + right.size())?;
             Ok(Some(left.string().cmp(&right.string())))
         }
         _ => Ok(left.equals(right, steps)?.then_some(Ordering::Equal)),

@@ -8,8 +8,9 @@ use core::cmp::Reverse;
 use core::ops::Range;
 
 use crate::compact::Document;
-use crate::limit::{COPIED_BYTES_PER_STEP, DEPTH_MAX, Limit, Steps};
+use crate::limit::{COPIED_BYTES_PER_STEP, DEPTH_MAX, Limit, SEEK_STEPS, Steps};
 use crate::matches::Matches;
+use crate::tree::Tree;
 use crate::value::{Kind, Value};
 use crate::varint;
 
@@ -25,7 +26,7 @@ pub struct Edit<'a> {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Splice {
+pub(crate) struct Splice {
     start: u32,
     end: u32,
     text: Text,
@@ -45,8 +46,12 @@ impl Text {
 }
 
 impl Splice {
-    fn span(self) -> Range<usize> {
+    pub(crate) fn span(self) -> Range<usize> {
         self.start as usize..self.end as usize
+    }
+
+    pub(crate) fn is_removal(self) -> bool {
+        self.text == Text::NOTHING
     }
 }
 
@@ -54,7 +59,7 @@ impl<'a> Edit<'a> {
     /// Replaces a value with a client's.
     pub fn set(&mut self, old: Value<'_>, new: &'a Document) -> Result<(), Limit> {
         check_depth(old.depth(), new)?;
-        self.share(new.value().text());
+        self.share(new.value().piece());
         self.splice(old.span(), Text::SHARED);
         Ok(())
     }
@@ -70,7 +75,7 @@ impl<'a> Edit<'a> {
         check_depth(object.depth() + 1, new)?;
         let comma: &[u8] = if object.is_empty() { b"" } else { b"," };
         let end = object.inside().end;
-        self.splice_copy(end..end, &[comma, name, b":", new.value().text()].concat());
+        self.splice_copy(end..end, &[comma, name, b":", new.value().piece()].concat());
         Ok(())
     }
 
@@ -84,7 +89,7 @@ impl<'a> Edit<'a> {
         assert!(array.kind() == Kind::Array && new.value().kind() == Kind::Array);
         assert!(!new.value().is_empty(), "a comma needs an element");
         check_depth(array.depth(), new)?;
-        self.share(&new.value().text()[new.value().inside()]);
+        self.share(&new.value().piece()[new.value().inside()]);
         let (at, text) = match before {
             Some(element) => (element.span().start, Text::SHARED_AND_COMMA),
             None if array.is_empty() => (array.inside().end, Text::SHARED),
@@ -98,7 +103,7 @@ impl<'a> Edit<'a> {
     pub fn append(&mut self, string: Value<'_>, new: &'a Document) {
         assert!(string.kind() == Kind::String && new.value().kind() == Kind::String);
         let end = string.inside().end;
-        self.share(&new.value().text()[new.value().inside()]);
+        self.share(&new.value().piece()[new.value().inside()]);
         self.splice(end..end, Text::SHARED);
     }
 
@@ -145,9 +150,9 @@ impl<'a> Edit<'a> {
                 count += 1;
             }
             // Each run of neighbours takes one comma along, unless it leaves its parent empty.
-            if first.document()[run.end..].starts_with(b",") {
+            if values.outer().has_comma_at(run.end) {
                 run.end += 1;
-            } else if first.document()[..run.start].ends_with(b",") {
+            } else if run.start > 0 && values.outer().has_comma_at(run.start - 1) {
                 run.start -= 1;
             }
             self.splice(run, Text::NOTHING);
@@ -161,30 +166,73 @@ impl<'a> Edit<'a> {
         self.splices.len()
     }
 
-    /// The size of the result.
-    pub fn result_len(&mut self, document: &[u8]) -> usize {
+    /// The size of the result, for a document of this size.
+    pub fn result_len(&mut self, len: usize) -> usize {
         self.settle();
         let removed: usize = self.splices.iter().map(|splice| splice.span().len()).sum();
-        let added = self.splices.iter().flat_map(|splice| self.pieces(splice.text));
-        document.len() - removed + added.map(<[u8]>::len).sum::<usize>()
+        len - removed + self.added_len(&self.splices)
     }
 
     /// Builds the result. The caller has to bound [`Edit::result_len`] first.
     pub fn apply(mut self, document: &[u8], steps: &mut Steps) -> Result<Vec<u8>, Limit> {
-        let len = self.result_len(document);
-        steps.take(document.len() / COPIED_BYTES_PER_STEP)?;
-        steps.write(len.saturating_sub(document.len()))?;
+        self.count_steps(document.len(), steps)?;
+        Ok(self.applied_to(document))
+    }
+
+    /// The same for a tree, with the same steps. It copies only the pieces that change.
+    pub fn apply_to_tree(mut self, document: &Tree, steps: &mut Steps) -> Result<Tree, Limit> {
+        self.count_steps(document.root().size(), steps)?;
+        Ok(document.edited(&self))
+    }
+
+    /// The splices, once they are settled.
+    pub(crate) fn splices(&self) -> &[Splice] {
+        &self.splices
+    }
+
+    pub(crate) fn applied_to(&self, document: &[u8]) -> Vec<u8> {
+        let copy = |kept, out: &mut Vec<u8>| out.extend_from_slice(&document[kept]);
+        self.splice_into(&self.splices, 0..document.len(), copy)
+    }
+
+    /// What some splices make of a span of the document. `copy` appends a part of it that stays.
+    pub(crate) fn splice_into(
+        &self,
+        splices: &[Splice],
+        span: Range<usize>,
+        copy: impl Fn(Range<usize>, &mut Vec<u8>),
+    ) -> Vec<u8> {
+        let within = |at: usize| at.clamp(span.start, span.end);
+        let removed = splices.iter().map(|it| within(it.span().end) - within(it.span().start));
+        let len = span.len() - removed.sum::<usize>() + self.added_len(splices);
         let mut result = Vec::with_capacity(len);
-        let mut copied = 0;
-        for splice in &self.splices {
-            result.extend_from_slice(&document[copied..splice.span().start]);
-            for piece in self.pieces(splice.text) {
+        let mut copied = span.start;
+        for splice in splices {
+            copy(copied..within(splice.span().start), &mut result);
+            for piece in self.pieces(*splice) {
                 result.extend_from_slice(piece);
             }
-            copied = splice.span().end;
+            copied = within(splice.span().end);
         }
-        result.extend_from_slice(&document[copied..]);
-        Ok(result)
+        copy(copied..span.end, &mut result);
+        result
+    }
+
+    /// Settles the splices, and counts the steps for applying them to a document of this size.
+    fn count_steps(&mut self, len: usize, steps: &mut Steps) -> Result<(), Limit> {
+        let growth = self.result_len(len).saturating_sub(len);
+        let copied = len / COPIED_BYTES_PER_STEP;
+        if steps.seeks_in(len) {
+            steps.take(copied.min(self.splices.len().saturating_mul(SEEK_STEPS)))?;
+            // New text is scanned, to be cut.
+            return steps.spend(self.added_len(&self.splices));
+        }
+        steps.take(copied)?;
+        steps.write(growth)
+    }
+
+    fn added_len(&self, splices: &[Splice]) -> usize {
+        splices.iter().flat_map(|splice| self.pieces(*splice)).map(<[u8]>::len).sum()
     }
 
     /// Takes out the last calls of [`Edit::replace`], as far as they end within a value. Returns
@@ -193,7 +241,7 @@ impl<'a> Edit<'a> {
         let Range { start: offset, end } = outer.span();
         let mut inner = Self::default();
         while let Some(splice) = self.splices.pop_if(|splice| splice.span().end <= end) {
-            let [text, _] = self.pieces(splice.text);
+            let [text, _] = self.pieces(splice);
             inner.splice_copy(splice.span().start - offset..splice.span().end - offset, text);
             self.texts.truncate(splice.text.0 as usize);
         }
@@ -206,7 +254,7 @@ impl<'a> Edit<'a> {
         self.shared = text;
     }
 
-    fn splice_copy(&mut self, span: Range<usize>, text: &[u8]) {
+    pub(crate) fn splice_copy(&mut self, span: Range<usize>, text: &[u8]) {
         let offset = u32::try_from(self.texts.len()).expect("the steps bound the texts");
         varint::put(text.len() as u32, &mut self.texts);
         self.texts.extend_from_slice(text);
@@ -217,8 +265,9 @@ impl<'a> Edit<'a> {
         self.splices.push(Splice { start: span.start as u32, end: span.end as u32, text });
     }
 
-    fn pieces(&self, text: Text) -> [&[u8]; 2] {
-        match text {
+    /// The new text of a splice.
+    pub(crate) fn pieces(&self, splice: Splice) -> [&[u8]; 2] {
+        match splice.text {
             Text::NOTHING => [b"", b""],
             Text::SHARED => [self.shared, b""],
             Text::COMMA_AND_SHARED => [b",", self.shared],

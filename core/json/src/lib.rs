@@ -5,6 +5,7 @@
 extern crate alloc;
 
 mod cbor;
+mod children;
 mod compact;
 mod compare;
 mod edit;
@@ -18,10 +19,12 @@ mod pattern;
 mod select;
 mod sorted;
 mod string;
+mod tree;
 mod value;
 mod varint;
 
 pub use cbor::from_cbor;
+pub use children::Children;
 pub use compact::{Document, Invalid, compact};
 pub use edit::Edit;
 pub use layout::Layout;
@@ -32,4 +35,5 @@ pub use path::{Path, Place, PlainStep, Rules};
 pub use select::position;
 pub use sorted::sorted;
 pub use string::quote;
-pub use value::{Children, Kind, Value};
+pub use tree::{Bin, Checksum, Cutting, Tree};
+pub use value::{Kind, Value};

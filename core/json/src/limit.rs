@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use crate::path::Rules;
+
 /// How many arrays and objects may lie inside each other.
 pub(crate) const DEPTH_MAX: usize = 128;
 /// The length of a path. It is enough for a filter that lists a thousand identifiers.
@@ -19,6 +21,10 @@ pub(crate) const VALUE_STEPS: usize = 16;
 const BASE_STEPS: u64 = 1 << 26;
 /// The further steps for each byte of a document. `..` takes two for each level above the byte.
 const STEPS_PER_BYTE: u64 = 64;
+/// The size beyond which a value counts as cut into a [tree](crate::Tree), whatever form it has.
+pub(crate) const LARGE_BYTES: usize = 4 << 10;
+/// The steps for finding a child of such a value, or for changing one.
+pub(crate) const SEEK_STEPS: usize = 1 << 10;
 /// Copying is faster than scanning.
 pub(crate) const COPIED_BYTES_PER_STEP: usize = 4;
 
@@ -60,13 +66,20 @@ pub struct Steps {
     taken: u64,
     allowed: u64,
     pause: u64,
+    seeks: bool,
 }
 
 impl Steps {
     /// A count that stops with [`Limit::Pause`] after `pause` steps. The caller can then begin
     /// again in a place where it has more time.
     pub fn new(pause: u64) -> Self {
-        Self { taken: 0, allowed: BASE_STEPS, pause }
+        Self { taken: 0, allowed: BASE_STEPS, pause, seeks: true }
+    }
+
+    /// The same count by other rules. The earlier ones scan and copy each value, however large.
+    #[must_use]
+    pub fn by(self, rules: Rules) -> Self {
+        Self { seeks: rules == Rules::Current, ..self }
     }
 
     /// Allows the steps for one more document of this size.
@@ -103,5 +116,23 @@ impl Steps {
     /// The same for the writing of bytes.
     pub fn write(&mut self, bytes: usize) -> Result<(), Limit> {
         self.spend(bytes / COPIED_BYTES_PER_STEP)
+    }
+
+    /// Whether the work may go straight to a child.
+    #[inline]
+    pub(crate) fn seeks(&self) -> bool {
+        self.seeks
+    }
+
+    /// Whether that saves steps in a value of this size.
+    #[inline]
+    pub(crate) fn seeks_in(&self, size: usize) -> bool {
+        self.seeks && size > LARGE_BYTES
+    }
+
+    /// Counts the way past some children of a parent, for which a scan takes `scanned` steps.
+    #[inline]
+    pub(crate) fn pass(&mut self, scanned: usize, parent_size: usize) -> Result<(), Limit> {
+        self.take(if self.seeks_in(parent_size) { scanned.min(SEEK_STEPS) } else { scanned })
     }
 }

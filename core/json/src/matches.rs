@@ -7,9 +7,10 @@ use crate::value::{Extent, Value};
 use crate::varint;
 
 /// A list of values within one document.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Matches<'a> {
-    document: &'a [u8],
+    /// All of them lie within this one.
+    outer: Value<'a>,
     /// For each value: its distance from the one before, its length, that of its name, its depth.
     encoded: Vec<u8>,
     end: Mark,
@@ -25,6 +26,13 @@ pub(crate) struct Mark {
 }
 
 impl<'a> Matches<'a> {
+    /// A list of values that lie within an outer one.
+    pub fn within(outer: Value<'a>, values: impl IntoIterator<Item = Value<'a>>) -> Self {
+        let mut matches = Self { outer, encoded: Vec::new(), end: Mark::default() };
+        values.into_iter().for_each(|value| matches.push(value.extent()));
+        matches
+    }
+
     /// The number of values.
     pub fn len(&self) -> usize {
         self.end.count
@@ -45,15 +53,17 @@ impl<'a> Matches<'a> {
         self.between(Mark::default(), self.end)
     }
 
-    pub(crate) fn push(&mut self, value: Value<'a>) {
-        let Extent { name_start, start, end, depth } = value.extent();
+    pub(crate) fn outer(&self) -> Value<'a> {
+        self.outer
+    }
+
+    pub(crate) fn push(&mut self, Extent { name_start, start, end, depth }: Extent) {
         let distance = start.wrapping_sub(self.end.last_start).cast_signed();
         // The sign goes to the lowest bit, so that a short step back is short too.
         varint::put(((distance << 1) ^ (distance >> 31)).cast_unsigned(), &mut self.encoded);
         for number in [end - start, start - name_start, depth.into()] {
             varint::put(number, &mut self.encoded);
         }
-        self.document = value.document();
         self.end = Mark { offset: self.encoded.len(), count: self.len() + 1, last_start: start };
     }
 
@@ -68,34 +78,43 @@ impl<'a> Matches<'a> {
     }
 
     pub(crate) fn between(&self, from: Mark, to: Mark) -> impl ExactSizeIterator<Item = Value<'a>> {
+        self.extents_between(from, to).map(|extent| self.outer.at(extent))
+    }
+
+    /// Where all values lie.
+    pub(crate) fn extents(&self) -> impl Iterator<Item = Extent> {
+        self.extents_between(Mark::default(), self.end)
+    }
+
+    /// The same values without repeats, in the order of a `key` of their offsets.
+    pub(crate) fn sorted<K: Ord>(self, key: fn(u32) -> K) -> Self {
+        if self.extents().is_sorted_by(|a, b| key(a.start) < key(b.start)) {
+            return self;
+        }
+        let mut sorted = Self::within(self.outer, []);
+        let mut extents: Vec<Extent> = self.extents().collect();
+        drop(self);
+        extents.sort_unstable_by_key(|extent| key(extent.start));
+        extents.dedup_by_key(|extent| extent.start);
+        for extent in extents {
+            sorted.push(extent);
+        }
+        sorted
+    }
+
+    fn extents_between(&self, from: Mark, to: Mark) -> impl ExactSizeIterator<Item = Extent> {
         let mut rest = &self.encoded[from.offset..to.offset];
         let mut start = from.last_start;
         (from.count..to.count).map(move |_| {
             let [distance, len, name_len, depth] = [(); 4].map(|()| varint::take(&mut rest));
             start = start.wrapping_add((distance >> 1) ^ (distance & 1).wrapping_neg());
-            let name_start = start - name_len;
-            Extent { name_start, start, end: start + len, depth: depth as u8 }.within(self.document)
+            Extent { name_start: start - name_len, start, end: start + len, depth: depth as u8 }
         })
-    }
-
-    /// The same values without repeats, in the order of a `key` of their offsets.
-    pub(crate) fn sorted<K: Ord>(self, key: fn(u32) -> K) -> Self {
-        if self.values().is_sorted_by(|a, b| key(a.extent().start) < key(b.extent().start)) {
-            return self;
-        }
-        let document = self.document;
-        let mut extents: Vec<Extent> = self.values().map(Value::extent).collect();
-        drop(self);
-        extents.sort_unstable_by_key(|extent| key(extent.start));
-        extents.dedup_by_key(|extent| extent.start);
-        extents.into_iter().map(|extent| extent.within(document)).collect()
     }
 }
 
-impl<'a> FromIterator<Value<'a>> for Matches<'a> {
-    fn from_iter<I: IntoIterator<Item = Value<'a>>>(values: I) -> Self {
-        let mut matches = Self::default();
-        values.into_iter().for_each(|value| matches.push(value));
-        matches
+impl Default for Matches<'_> {
+    fn default() -> Self {
+        Self::within(Value::root(b""), [])
     }
 }

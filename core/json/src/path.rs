@@ -36,6 +36,8 @@ pub struct Path {
     is_legacy: bool,
     /// The right side of each `=~`: its canonical text, or `None` if it is a path.
     pub(crate) patterns: Vec<Option<Vec<u8>>>,
+    /// Whether a filter looks at the whole document, with `$`.
+    pub(crate) looks_at_root: bool,
 }
 
 /// One step down.
@@ -139,12 +141,19 @@ impl Path {
         if let Err(error) = core::str::from_utf8(text) {
             return Err(Invalid::path("it is not UTF-8", error.valid_up_to()));
         }
-        let mut parser =
-            Parser { rest: text, len: text.len(), nesting: 0, rules, patterns: Vec::new() };
+        let mut parser = Parser {
+            rest: text,
+            len: text.len(),
+            nesting: 0,
+            rules,
+            patterns: Vec::new(),
+            looks_at_root: false,
+        };
         let is_legacy = !parser.take("$");
         let segments =
             parser.whole(is_legacy).map_err(|why| Invalid::path(why, parser.offset()))?;
-        Ok(Self { segments, rules, is_legacy, patterns: parser.patterns })
+        let Parser { patterns, looks_at_root, .. } = parser;
+        Ok(Self { segments, rules, is_legacy, patterns, looks_at_root })
     }
 
     /// Whether it lacks the `$`. Commands then reply with one value instead of a list.
@@ -232,6 +241,7 @@ struct Parser<'a> {
     nesting: usize,
     rules: Rules,
     patterns: Vec<Option<Vec<u8>>>,
+    looks_at_root: bool,
 }
 
 impl Parser<'_> {
@@ -331,7 +341,7 @@ impl Parser<'_> {
                 return Err("regular expressions (=~) are not supported");
             }
             let pattern = self.operand()?;
-            self.patterns.push(pattern.literal().map(|value| value.text().to_vec()));
+            self.patterns.push(pattern.literal().map(|value| value.text().into_owned()));
             return Ok(Filter::Fits { text: left, pattern });
         }
         match (self.operator(), left) {
@@ -363,6 +373,7 @@ impl Parser<'_> {
         }
         if self.token("$") {
             let offset = self.offset();
+            self.looks_at_root = true;
             return Ok(Operand::Absolute { segments: self.segments(Vec::new())?, offset });
         }
         let mut text = Vec::new();

@@ -14,23 +14,51 @@ use crate::value::{Kind, Value};
 const KEPT_PATTERNS: usize = 8;
 
 impl Path {
-    /// The values of a canonical text that the path matches, in the order of Redis. A union can
-    /// match a value twice, and `..` can match one that lies inside another.
-    pub fn select<'a>(&self, text: &'a [u8], steps: &mut Steps) -> Result<Matches<'a>, Limit> {
-        let root = Value::root(text);
-        let absolute = BTreeMap::new();
-        let rules = self.rules;
-        let found = Matches::default();
-        let patterns = Vec::new();
-        let mut search = Search { root, rules, steps, found, absolute, kept: 0, patterns };
-        search.follow(&self.segments, root)?;
-        Ok(search.found)
+    /// The values of a document that the path matches, in the order of Redis. A union can match a
+    /// value twice, and `..` can match one that lies inside another.
+    pub fn select<'a>(&self, root: Value<'a>, steps: &mut Steps) -> Result<Matches<'a>, Limit> {
+        self.select_by(&self.segments, root, steps)
+    }
+
+    /// Whether it certainly matches the same texts in two versions of a document. It looks only at
+    /// the value that the names and indexes at its beginning lead to.
+    pub fn is_unchanged(&self, roots: [Value<'_>; 2], steps: &mut Steps) -> Result<bool, Limit> {
+        let is_plain = |segment: &&Segment| match &segment.selector {
+            _ if segment.descends => false,
+            Selector::Names(names) => names.len() == 1,
+            Selector::Indexes(indexes) => indexes.len() == 1,
+            _ => false,
+        };
+        if self.looks_at_root {
+            return Ok(false);
+        }
+        let plain = self.segments.iter().take_while(is_plain).count();
+        let [old, new] = roots.map(|root| self.select_by(&self.segments[..plain], root, steps));
+        Ok(match (old?.first(), new?.first()) {
+            (Some(old), Some(new)) => new.is_unchanged_from(old),
+            (old, new) => old.is_none() && new.is_none(),
+        })
     }
 
     /// Compiles the patterns that it has in quotes, as [`Path::select`] does once it needs them.
     pub fn check_patterns(&self, steps: &mut Steps) -> Result<(), Limit> {
         let mut texts = self.patterns.iter().flatten().filter_map(|it| Value::root(it).string());
         texts.try_for_each(|text| Pattern::compile(&text, steps).map(drop))
+    }
+
+    fn select_by<'a>(
+        &self,
+        segments: &[Segment],
+        root: Value<'a>,
+        steps: &mut Steps,
+    ) -> Result<Matches<'a>, Limit> {
+        let absolute = BTreeMap::new();
+        let rules = self.rules;
+        let found = Matches::within(root, []);
+        let patterns = Vec::new();
+        let mut search = Search { root, rules, steps, found, absolute, kept: 0, patterns };
+        search.follow(segments, root)?;
+        Ok(search.found)
     }
 }
 
@@ -53,7 +81,7 @@ impl<'a> Search<'a, '_> {
     fn follow(&mut self, segments: &[Segment], value: Value<'a>) -> Result<(), Limit> {
         self.steps.take(VALUE_STEPS)?;
         let Some((segment, rest)) = segments.split_first() else {
-            self.found.push(value);
+            self.found.push(value.extent());
             let held = self.found.len() + self.kept;
             return if held > MATCHES_MAX { Err(Limit::Matches) } else { Ok(()) };
         };
@@ -73,12 +101,8 @@ impl<'a> Search<'a, '_> {
     fn names(&mut self, names: &[Vec<u8>], rest: &[Segment], of: Value<'a>) -> Result<(), Limit> {
         for name in names {
             self.steps.take(VALUE_STEPS)?;
-            let mut members = of.children();
-            while let Some(member) = members.next(self.steps)? {
-                if member.quoted_name() == name {
-                    self.follow(rest, member)?;
-                    break;
-                }
+            if let Some(member) = of.children().find(name, self.steps)? {
+                self.follow(rest, member)?;
             }
         }
         Ok(())
@@ -115,9 +139,10 @@ impl<'a> Search<'a, '_> {
         let len = self.len_if_needed(&bounds, of)?;
         let [start, end] = bounds.map(|bound| position(bound, len).unwrap_or(0));
         let mut elements = of.children();
-        for position in 0..end {
+        elements.skip(start.min(end), self.steps)?;
+        for position in start..end {
             let Some(element) = elements.next(self.steps)? else { break };
-            if position >= start && (position - start).is_multiple_of(step) {
+            if (position - start).is_multiple_of(step) {
                 self.follow(rest, element)?;
             }
         }
@@ -211,7 +236,7 @@ impl<'a> Search<'a, '_> {
 
         for pattern in self.found.between(middle, self.found.mark()).chain(pattern.literal()) {
             for text in self.found.between(start, middle).chain(text.literal()) {
-                self.steps.take(VALUE_STEPS + text.text().len() + pattern.text().len())?;
+                self.steps.take(VALUE_STEPS + text.size() + pattern.size())?;
                 let Some((text, pattern)) = text.string().zip(pattern.string()) else { continue };
                 if compiled(&mut self.patterns, &pattern, self.steps)?.is_in(&text, self.steps)? {
                     return Ok(true);
@@ -228,12 +253,13 @@ impl<'a> Search<'a, '_> {
             Operand::Relative(segments) => self.follow(segments, candidate),
             Operand::Absolute { segments, offset } => {
                 if let Some(known) = self.absolute.get(offset) {
-                    known.values().for_each(|value| self.found.push(value));
+                    known.extents().for_each(|extent| self.found.push(extent));
                     return self.steps.take(VALUE_STEPS + known.len());
                 }
                 let start = self.found.mark();
                 self.follow(segments, self.root)?;
-                let known: Matches<'a> = self.found.between(start, self.found.mark()).collect();
+                let known =
+                    Matches::within(self.root, self.found.between(start, self.found.mark()));
                 self.kept += known.len();
                 self.absolute.insert(*offset, known);
                 Ok(())

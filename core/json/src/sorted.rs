@@ -4,9 +4,10 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::children::SortedChildren;
 use crate::compact::{Invalid, compact};
 use crate::limit::{DEPTH_MAX, Limit, Steps};
-use crate::value::{Kind, SortedChildren, Value};
+use crate::value::{Kind, Value};
 
 /// Whole numbers from here on stay in the text, because they may differ by a small part of their
 /// size. Floats hold all of them up to its end.
@@ -37,7 +38,7 @@ impl Sorter<'_> {
             Kind::Array => self.put_children(value, *b"[]")?,
             Kind::Object => self.put_children(value, *b"{}")?,
             Kind::Number => self.put_number(value),
-            Kind::Null | Kind::Boolean | Kind::String => self.out.extend_from_slice(value.text()),
+            Kind::Null | Kind::Boolean | Kind::String => self.out.extend_from_slice(value.piece()),
         }
         Ok(())
     }
@@ -56,9 +57,9 @@ impl Sorter<'_> {
     fn put_number(&mut self, value: Value<'_>) {
         let float = value.number().expect("a canonical number is in range").to_float();
         let size = if float < 0.0 { -float } else { float };
-        let is_integer = value.text().iter().all(|byte| byte.is_ascii_digit() || *byte == b'-');
+        let is_integer = value.piece().iter().all(|byte| byte.is_ascii_digit() || *byte == b'-');
         if is_integer && size >= LARGE.start {
-            self.out.extend_from_slice(value.text());
+            self.out.extend_from_slice(value.piece());
         } else if LARGE.contains(&size) && float % 1.0 == 0.0 {
             self.out.extend_from_slice((float as i64).to_string().as_bytes());
         } else {

@@ -1,15 +1,14 @@
-//! A value as a span of canonical text, and the walk over its children.
-//!
-//! **Invariant: no text makes this code panic or loop.** It trusts the text only for the meaning of
-//! its results. A child lies within its parent, and each one ends behind the one before it.
+//! A value as a span of canonical text, which is in one piece or in a [tree](crate::Tree).
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::limit::{DEPTH_MAX, Limit, Steps, VALUE_STEPS};
+use crate::children::{Children, end_of_name};
+use crate::limit::{DEPTH_MAX, Limit, Steps};
 use crate::number::Number;
 use crate::string;
+use crate::tree::{Body, Container, Run, visit_part};
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,11 +39,13 @@ impl Kind {
 /// A value within a document.
 #[derive(Clone, Copy, Debug)]
 pub struct Value<'a> {
-    document: &'a [u8],
+    /// Its name and colon, if it has those. Then its text, unless `container` has that.
+    member: &'a [u8],
+    container: Option<&'a Container>,
     extent: Extent,
 }
 
-/// Where a value lies in its document.
+/// Where a value lies in the text of its document.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Extent {
     /// Where its name begins, if it is a member of an object. Otherwise the same as `start`.
@@ -55,56 +56,102 @@ pub(crate) struct Extent {
     pub(crate) depth: u8,
 }
 
-impl Extent {
-    pub(crate) fn within(self, document: &[u8]) -> Value<'_> {
-        Value { document, extent: self }
-    }
-}
-
 impl<'a> Value<'a> {
     /// The whole of a canonical text, which must be shorter than 4 GB.
     pub fn root(document: &'a [u8]) -> Self {
         let end = u32::try_from(document.len()).expect("a document is shorter than 4 GB");
-        Extent { name_start: 0, start: 0, end, depth: 0 }.within(document)
+        Self::new(document, None, Extent { name_start: 0, start: 0, end, depth: 0 })
     }
 
-    /// Appends an array with elements of these texts.
-    pub fn put_array(elements: impl Iterator<Item: AsRef<[u8]>>, out: &mut Vec<u8>) {
+    /// Appends an array with these elements.
+    pub fn put_array(elements: impl Iterator<Item = Self>, out: &mut Vec<u8>) {
         out.push(b'[');
         for (at, element) in elements.enumerate() {
             out.extend((at > 0).then_some(b','));
-            out.extend_from_slice(element.as_ref());
+            element.put(out);
         }
         out.push(b']');
     }
 
-    /// Its canonical text.
+    /// The bytes of its text.
     #[inline]
-    pub fn text(self) -> &'a [u8] {
-        &self.document[self.span()]
+    pub fn size(self) -> usize {
+        (self.extent.end - self.extent.start) as usize
+    }
+
+    /// Its canonical text. That of a large array or object is a copy.
+    #[inline]
+    pub fn text(self) -> Cow<'a, [u8]> {
+        if self.container.is_none() {
+            return Cow::Borrowed(self.piece());
+        }
+        let mut text = Vec::with_capacity(self.size());
+        self.put(&mut text);
+        Cow::Owned(text)
+    }
+
+    /// Appends its text.
+    #[inline]
+    pub fn put(self, out: &mut Vec<u8>) {
+        if self.container.is_none() {
+            return out.extend_from_slice(self.piece());
+        }
+        self.visit(0..self.size(), &mut |piece| out.extend_from_slice(piece));
+    }
+
+    /// Visits the pieces of a range of its text, in their order.
+    pub fn visit(self, range: Range<usize>, visit: &mut dyn FnMut(&[u8])) {
+        match self.container {
+            Some(container) => container.visit(0, &range, visit),
+            None => visit_part(self.piece(), 0, &range, visit),
+        }
+    }
+
+    /// Whether it is an array or an object whose text is in several pieces.
+    pub fn is_cut(self) -> bool {
+        self.container.is_some()
+    }
+
+    /// Whether its text is certainly that of a value in another version of its document. This reads
+    /// no piece that both versions share.
+    pub fn is_unchanged_from(self, other: Value<'_>) -> bool {
+        match (self.container, other.container) {
+            (Some(own), Some(other)) => core::ptr::eq(own, other),
+            (None, None) => {
+                core::ptr::eq(self.piece(), other.piece()) || self.piece() == other.piece()
+            }
+            _ => false,
+        }
     }
 
     /// Its type.
     #[inline]
     pub fn kind(self) -> Kind {
-        match self.text() {
-            [b'{', _, ..] => Kind::Object,
-            [b'[', _, ..] => Kind::Array,
-            [b'"', _, ..] => Kind::String,
-            [b't' | b'f', ..] => Kind::Boolean,
-            [b'-' | b'0'..=b'9', ..] => Kind::Number,
-            _ => Kind::Null,
+        match (self.piece(), self.container) {
+            ([b'{', _, ..], _) => Kind::Object,
+            ([b'[', _, ..], _) => Kind::Array,
+            ([b'"', _, ..], _) => Kind::String,
+            ([b't' | b'f', ..], _) => Kind::Boolean,
+            ([b'-' | b'0'..=b'9', ..], _) => Kind::Number,
+            (_, Some(container)) if container.is_object() => Kind::Object,
+            (_, Some(_)) => Kind::Array,
+            (_, None) => Kind::Null,
         }
+    }
+
+    /// Whether it is `true`.
+    pub fn is_true(self) -> bool {
+        self.piece() == b"true"
     }
 
     /// The number, if it is one.
     pub fn number(self) -> Option<Number> {
-        (self.kind() == Kind::Number).then(|| Number::parse(self.text()))?
+        (self.kind() == Kind::Number).then(|| Number::parse(self.piece()))?
     }
 
     /// The string without quotes and escapes, if it is one.
     pub fn string(self) -> Option<Cow<'a, [u8]>> {
-        (self.kind() == Kind::String).then(|| string::unquote(self.text()))
+        (self.kind() == Kind::String).then(|| string::unquote(self.piece()))
     }
 
     /// Its name without quotes and escapes. It is empty unless the value is a member of an object.
@@ -114,24 +161,24 @@ impl<'a> Value<'a> {
 
     /// Whether it is an array or an object without children.
     pub fn is_empty(self) -> bool {
-        matches!(self.text(), b"[]" | b"{}")
+        matches!(self.piece(), b"[]" | b"{}")
     }
 
     /// The elements of an array, or the members of an object. Other values have none.
+    #[inline]
     pub fn children(self) -> Children<'a> {
-        let has_children = matches!(self.kind(), Kind::Array | Kind::Object);
-        let rest = if has_children && self.depth() < DEPTH_MAX { self.inside() } else { 0..0 };
-        Children { parent: self, has_names: self.kind() == Kind::Object, rest }
+        let inside = match self.piece() {
+            [b'[' | b'{', inside @ .., _] if self.depth() < DEPTH_MAX => inside,
+            _ => &[],
+        };
+        Children::new(self.extent, inside, self.container, self.kind() == Kind::Object)
     }
 
     /// The number of its children.
     pub fn count(self, steps: &mut Steps) -> Result<usize, Limit> {
         let mut children = self.children();
-        let mut count = 0;
-        while children.next(steps)?.is_some() {
-            count += 1;
-        }
-        Ok(count)
+        children.skip(usize::MAX, steps)?;
+        Ok(children.passed())
     }
 
     /// The child at a position.
@@ -142,17 +189,65 @@ impl<'a> Value<'a> {
     }
 
     #[inline]
+    pub(crate) fn new(member: &'a [u8], container: Option<&'a Container>, extent: Extent) -> Self {
+        Self { member, container, extent }
+    }
+
+    /// The child of a run that has only one. The offset of the run counts in the whole document.
+    pub(crate) fn only_child(run: Run<'a>, has_name: bool, depth: u8) -> Self {
+        let (member, container, name_len) = match &run.node.body {
+            Body::Text(text) => (text, None, end_of_name(text, has_name)),
+            Body::Container(it) => (&it.name, Some(&**it), it.name.len()),
+            Body::Fork(_) => unreachable!("a run is a leaf"),
+        };
+        let name_start = run.offset;
+        let start = name_start + name_len as u32;
+        let end = name_start + run.node.len;
+        Self::new(member, container, Extent { name_start, start, end, depth })
+    }
+
+    /// The value at an extent within this one.
+    #[inline]
+    pub(crate) fn at(self, extent: Extent) -> Self {
+        let mut text = self.member;
+        let mut offset = self.extent.name_start;
+        let mut container = self.container;
+        while let Some(outer) = container {
+            let start = offset + text.len() as u32;
+            if start == extent.start {
+                return Self::new(text, container, extent);
+            }
+            let run = outer.run_with_byte(extent.start - start - 1);
+            let all = Self::only_child(run, false, 0);
+            text = all.member;
+            container = all.container;
+            offset = start + 1 + run.offset;
+        }
+        let span = (extent.name_start - offset) as usize..(extent.end - offset) as usize;
+        Self::new(&text[span], None, extent)
+    }
+
+    /// Whether the byte at an offset of the document is a comma within this value.
+    pub(crate) fn has_comma_at(self, offset: usize) -> bool {
+        let Some(at) = offset.checked_sub(self.span().start) else { return false };
+        let mut is_comma = false;
+        self.visit(at..at + 1, &mut |byte| is_comma = byte == b",");
+        is_comma
+    }
+
+    /// Its text if that is in one piece, and else nothing.
+    #[inline]
+    pub(crate) fn piece(self) -> &'a [u8] {
+        &self.member[self.name_len()..]
+    }
+
+    #[inline]
     pub(crate) fn span(self) -> Range<usize> {
         self.extent.start as usize..self.extent.end as usize
     }
 
     pub(crate) fn extent(self) -> Extent {
         self.extent
-    }
-
-    /// The text of the document around it.
-    pub(crate) fn document(self) -> &'a [u8] {
-        self.document
     }
 
     /// The span with the name, if it has one.
@@ -168,124 +263,16 @@ impl<'a> Value<'a> {
     /// The canonical text of its name.
     #[inline]
     pub(crate) fn quoted_name(self) -> &'a [u8] {
-        let with_colon = &self.document[self.member_span().start..self.span().start];
-        with_colon.split_last().map_or(&[], |(_, name)| name)
+        &self.member[..self.name_len().saturating_sub(1)]
     }
 
     pub(crate) fn depth(self) -> usize {
         self.extent.depth.into()
     }
-}
 
-/// The children of a value that have not been visited yet.
-#[derive(Clone, Debug)]
-pub struct Children<'a> {
-    parent: Value<'a>,
-    has_names: bool,
-    rest: Range<usize>,
-}
-
-impl<'a> Children<'a> {
-    /// The next child. Finding its end takes a step for each of its bytes.
+    /// The bytes of its name and colon.
     #[inline]
-    pub fn next(&mut self, steps: &mut Steps) -> Result<Option<Value<'a>>, Limit> {
-        let Some(child) = self.next_uncounted() else { return Ok(None) };
-        steps.take(VALUE_STEPS + child.member_span().len())?;
-        Ok(Some(child))
+    fn name_len(self) -> usize {
+        (self.extent.start - self.extent.name_start) as usize
     }
-
-    /// The same for a second pass, whose steps the first one has counted.
-    #[inline]
-    pub(crate) fn next_uncounted(&mut self) -> Option<Value<'a>> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let text = &self.parent.document[..self.rest.end];
-        let name_start = self.rest.start;
-        let start = if self.has_names { string::end(text, name_start) + 1 } else { name_start };
-        let start = start.min(text.len());
-        let end = end_of_value(text, start);
-        self.rest.start = end + 1;
-        let [name_start, start, end] = [name_start, start, end].map(|offset| offset as u32);
-        let depth = self.parent.extent.depth + 1;
-        Some(Extent { name_start, start, end, depth }.within(self.parent.document))
-    }
-
-    /// Passes over some children, or over all that are left.
-    pub fn skip(&mut self, count: usize, steps: &mut Steps) -> Result<(), Limit> {
-        for _ in 0..count {
-            if self.next(steps)?.is_none() {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Members in the order of their names, or elements in their own order.
-#[derive(Debug)]
-pub(crate) struct SortedChildren<'a> {
-    all: Children<'a>,
-    /// Where each begins, with its name. Whole values would take 16 times the memory of their text.
-    starts: Vec<u32>,
-}
-
-impl<'a> SortedChildren<'a> {
-    pub(crate) fn of(parent: Value<'a>, steps: &mut Steps) -> Result<Self, Limit> {
-        let mut sorted = Self { all: parent.children(), starts: Vec::new() };
-        let mut starts = Vec::new();
-        let mut children = parent.children();
-        while let Some(child) = children.next(steps)? {
-            starts.push(child.extent.name_start);
-        }
-        steps.take(starts.len() * VALUE_STEPS)?;
-        if sorted.all.has_names {
-            starts.sort_unstable_by_key(|start| sorted.name_at(*start));
-        }
-        sorted.starts = starts;
-        Ok(sorted)
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.starts.len()
-    }
-
-    pub(crate) fn at(&self, position: usize) -> Value<'a> {
-        let rest = self.starts[position] as usize..self.all.rest.end;
-        Children { rest, ..self.all }.next_uncounted().expect("a child begins there")
-    }
-
-    pub(crate) fn values(&self) -> impl Iterator<Item = Value<'a>> {
-        (0..self.len()).map(|position| self.at(position))
-    }
-
-    /// The position of the member that has the same name as one of another object.
-    pub(crate) fn find(&self, member: Value<'_>) -> Option<usize> {
-        self.starts.binary_search_by(|start| self.name_at(*start).cmp(member.quoted_name())).ok()
-    }
-
-    fn name_at(&self, start: u32) -> &'a [u8] {
-        let text = &self.all.parent.document[start as usize..self.all.rest.end];
-        &text[..string::end(text, 0)]
-    }
-}
-
-/// The position of the comma behind the value that begins at `at`, or the end of the text.
-#[inline]
-fn end_of_value(text: &[u8], mut at: usize) -> usize {
-    let mut open = 0_usize;
-    while let Some(byte) = text.get(at) {
-        match byte {
-            b'"' => {
-                at = string::end(text, at);
-                continue;
-            }
-            b',' if open == 0 => break,
-            b'[' | b'{' => open += 1,
-            b']' | b'}' => open = open.saturating_sub(1),
-            _ => {}
-        }
-        at += 1;
-    }
-    at
 }

@@ -42,6 +42,8 @@ pub(crate) struct Analysis {
     /// What each text or tag with SORTABLE sorts by.
     pub(crate) sort_texts: Vec<(FieldId, Vec<u8>)>,
     pub(crate) indexed_bytes: usize,
+    /// The fields that it has left out, because a write has not changed them.
+    pub(crate) unchanged: Vec<FieldId>,
 }
 
 /// A value by which queries can find its document.
@@ -102,6 +104,12 @@ impl Analysis {
         Ok(())
     }
 
+    /// Leaves out the next field.
+    pub(crate) fn skip(&mut self) {
+        self.unchanged.push(self.next_field());
+        self.searchable.push(Vec::new());
+    }
+
     /// Leaves out the searchable values of each field in which another analysis has the same.
     pub(crate) fn drop_common(&mut self, other: &mut Self) {
         for (own, other) in self.searchable.iter_mut().zip(&mut other.searchable) {
@@ -118,7 +126,7 @@ impl Analysis {
         values: &[Raw<'_>],
         spent: &mut u64,
     ) -> Result<Vec<Searchable>, Error> {
-        let id = FieldId::try_from(self.searchable.len()).expect("each field is read once");
+        let id = self.next_field();
         let mut searchable = Vec::new();
         if let Kind::Vector(shape) = &field.kind {
             self.count_bytes(shape.stored_bytes())?;
@@ -148,6 +156,10 @@ impl Analysis {
         Ok(searchable)
     }
 
+    fn next_field(&self) -> FieldId {
+        FieldId::try_from(self.searchable.len()).expect("each field is read once")
+    }
+
     fn count_bytes(&mut self, bytes: usize) -> Result<(), Error> {
         self.indexed_bytes += bytes + VALUE_BYTES;
         if self.indexed_bytes > INDEXED_BYTES_MAX {
@@ -156,6 +168,17 @@ impl Analysis {
         }
         Ok(())
     }
+}
+
+/// Whether a field certainly has the same values in two versions of a large JSON document. For a
+/// small one, to find that out would take as long as to read the field.
+pub(crate) fn is_unchanged<D: Document>(field: &Field, versions: [&D; 2], spent: &mut u64) -> bool {
+    let Some(path) = &field.path else { return false };
+    let roots = versions.map(Document::root);
+    let steps = &mut Steps::new(PATH_STEPS);
+    let is_unchanged = roots[0].is_cut() && path.is_unchanged(roots, steps) == Ok(true);
+    *spent += steps.taken();
+    is_unchanged
 }
 
 /// A tag of a document or a query, in the case that an index holds.
@@ -214,7 +237,7 @@ pub(crate) fn select<'a>(
     if path.has_patterns() {
         steps.allow_steps(PATH_STEPS_WITH_PATTERNS);
     }
-    path.select(document.text(), steps)
+    path.select(document.root(), steps)
 }
 
 /// Whether `ismissing` finds a field that has no values. It does not find `null`.
@@ -248,24 +271,25 @@ fn read_vector(shape: &Shape, values: &[Raw<'_>]) -> Result<Vec<u8>, Error> {
 }
 
 impl<'a> Raw<'a> {
-    fn bytes(self) -> &'a [u8] {
+    fn bytes(self) -> Cow<'a, [u8]> {
         match self {
-            Self::Bytes(bytes) => bytes,
+            Self::Bytes(bytes) => bytes.into(),
             Self::Json(value) => value.text(),
         }
     }
 
     fn len(self) -> usize {
-        self.bytes().len()
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Json(value) => value.size(),
+        }
     }
 
     pub(crate) fn text(self, field: &Field) -> Result<Cow<'a, [u8]>, Error> {
         let is_tag = matches!(field.kind, Kind::Tag { .. });
         match self {
             Self::Bytes(bytes) => Ok(bytes.into()),
-            Self::Json(value) if is_tag && value.kind() == JsonKind::Boolean => {
-                Ok(value.text().into())
-            }
+            Self::Json(value) if is_tag && value.kind() == JsonKind::Boolean => Ok(value.text()),
             Self::Json(value) => value.string().ok_or_else(|| self.is_no("string")),
         }
     }
@@ -283,6 +307,6 @@ impl<'a> Raw<'a> {
     }
 
     fn is_no(self, expected: &str) -> Error {
-        invalid!("`{}` is not a {expected}", quoted(self.bytes()))
+        invalid!("`{}` is not a {expected}", quoted(&self.bytes()))
     }
 }

@@ -84,8 +84,8 @@ pub(super) fn put_payload(
 ) {
     match ModuleType::of(value.content.value_type()) {
         Some(row) => {
-            let text = value.module_text(row.value_type).expect("it has this type");
-            rdb::put_module_payload(out, row.id, text);
+            let text = value.document().expect("no other module has a type").root().text();
+            rdb::put_module_payload(out, row.id, &text);
         }
         None => rdb::put_payload(out, |out| put_body(value.content, time, takes, out)),
     }

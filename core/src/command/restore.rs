@@ -23,7 +23,9 @@ use crate::command::types::{Decode, ModuleType};
 use crate::rdb::{self, HashField, Payload, Piece, Sink, Source};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Collection, Edit, EventClass, Field, Score, StreamEdit, Type};
+use crate::store::{
+    Collection, DocumentText, Edit, EventClass, Field, Hashing, Score, StreamEdit, Type,
+};
 use crate::time::WallTime;
 
 /// The rows, by name.
@@ -264,7 +266,9 @@ impl Restored {
         match self {
             Self::String(string) => keys.store.set(key, &string, deadline, version),
             Self::Module { value_type, text } => {
-                keys.store.set_module_text(key, value_type, &text, deadline, version);
+                assert_eq!(value_type, Type::Json, "no other module has a type");
+                let text = (DocumentText::Small(&text), Hashing::Whole);
+                keys.store.set_document(key, text, deadline, version);
             }
             Self::Collection(collection) => {
                 keys.store.set_items(key, &collection, version);

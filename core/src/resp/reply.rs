@@ -313,12 +313,17 @@ impl<'a> Reply<'a> {
         length: usize,
         pieces: impl Iterator<Item = &'p [u8]>,
     ) {
+        self.bulk_of(length, |out| pieces.for_each(|piece| out.extend_from_slice(piece)));
+    }
+
+    /// A bulk string of `length` bytes, which `put` appends.
+    pub(crate) fn bulk_of(&mut self, length: usize, put: impl FnOnce(&mut Vec<u8>)) {
         self.takes(length);
         self.unsigned(b'$', length as u64);
         let Some(out) = &mut self.out else { return };
         out.reserve(length + 2 + FRAME_ROOM);
         let start = out.len();
-        pieces.for_each(|piece| out.extend_from_slice(piece));
+        put(out);
         assert_eq!(out.len() - start, length, "the pieces have the given length");
         out.extend_from_slice(b"\r\n");
     }

@@ -15,7 +15,7 @@ use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
 use crate::ids::{Key, Keyspace, NodeId};
 use crate::store::Type;
 use crate::store::Version;
-use crate::store::collection::{Layout, verify};
+use crate::store::collection::{Hashing, Layout, verify};
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::passing::Head;
@@ -309,8 +309,10 @@ const HAS_DEADLINE: u8 = 1;
 const IS_LARGE: u8 = 2;
 /// Flag of a large entry: the value is a collection in trees, or a sparse string.
 const HAS_TREES: u8 = 4;
-/// The kind of the value has the bits above the flags.
+/// The kind of the value has the three bits above these flags.
 const KIND_SHIFT: u32 = 3;
+/// Flag of a document in trees, from level 17 on: it has [`Hashing::Pieces`].
+const IS_HASHED_BY_PIECES: u8 = 64;
 
 /// Bytes of an encoded entry without key, value and deadline.
 const FIXED: usize = 18;
@@ -336,6 +338,8 @@ impl LargeEntry {
             None => {
                 let flags = IS_LARGE | if self.value.has_trees() { HAS_TREES } else { 0 };
                 let flags = flags | (self.value.content().value_type() as u8) << KIND_SHIFT;
+                let flags =
+                    flags | if self.value.is_hashed_by_pieces() { IS_HASHED_BY_PIECES } else { 0 };
                 put_header(chunk.out, keyspace, flags, self.deadline, self.version);
                 put_u32(chunk.out, self.key.len() as u32);
                 put_u64(chunk.out, self.len as u64);
@@ -462,8 +466,13 @@ impl PartialEntry {
 pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>, Malformed> {
     let keyspace = Keyspace(reader.u8()?);
     let flags = reader.u8()?;
-    let kind = Type::numbered(flags >> KIND_SHIFT).ok_or(Malformed)?;
+    let kind = Type::numbered((flags & !IS_HASHED_BY_PIECES) >> KIND_SHIFT).ok_or(Malformed)?;
     let has_trees = flags & HAS_TREES != 0;
+    let hashing = match flags & IS_HASHED_BY_PIECES {
+        0 => Hashing::Whole,
+        _ if has_trees && kind == Type::Json => Hashing::Pieces,
+        _ => return Err(Malformed),
+    };
     if keyspace > Keyspace::SCRIPTS || (has_trees && flags & IS_LARGE == 0) {
         return Err(Malformed);
     }
@@ -480,7 +489,7 @@ pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>
         let key_len = reader.u32()? as usize;
         let remaining = usize::try_from(reader.u64()?).map_err(|_| Malformed)?;
         let key = Vec::new();
-        let value = Partial::new(kind, has_trees);
+        let value = Partial::new(kind, has_trees, hashing);
         if key_len > remaining {
             return Err(Malformed);
         }

@@ -11,6 +11,7 @@ mod collection;
 mod content;
 mod deadline;
 mod defrag;
+mod documents;
 mod draw;
 mod events;
 mod eviction;
@@ -57,7 +58,7 @@ use alloc::vec::Vec;
 
 pub use changes::{Change, ChangeKind, Changes};
 pub(crate) use closed::CLOSED;
-pub(crate) use collection::{Builder, Item};
+pub(crate) use collection::{Builder, DocumentText, Hashing, Item};
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 use content::Body;
 pub use content::{Content, WrongType};
@@ -144,17 +145,6 @@ impl<'a> Value<'a> {
     pub fn items(self, kind: Type) -> Result<Items<'a>, WrongType> {
         match self.content {
             Content::Items(items) if items.value_type() == kind => Ok(items),
-            _ => Err(WrongType),
-        }
-    }
-
-    /// The text of a value that has this type of a module.
-    pub(crate) fn module_text(self, value_type: Type) -> Result<&'a [u8], WrongType> {
-        assert!(value_type.is_of_module(), "only the type of a module has a text");
-        match self.content {
-            Content::Items(items) if items.value_type() == value_type => {
-                Ok(items.at(0).expect("no collection is empty"))
-            }
             _ => Err(WrongType),
         }
     }
@@ -377,20 +367,6 @@ impl Store {
         } else {
             self.set_content(key, Content::Items(collection.items()), None, version);
         }
-    }
-
-    /// Sets a key to a value that has the type of a module.
-    pub(crate) fn set_module_text(
-        &mut self,
-        key: Key<'_>,
-        value_type: Type,
-        text: &[u8],
-        expires_at: Option<WallTime>,
-        version: Version,
-    ) {
-        assert!(value_type.is_of_module(), "only the type of a module has a text");
-        let value = self.collect(value_type, |new| new.push(text));
-        self.set_content(key, Content::Items(value.items()), expires_at, version);
     }
 
     /// Copies the value of a key that exists to another key. Large values are shared, not copied.

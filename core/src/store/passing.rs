@@ -46,6 +46,9 @@ impl Value<'_> {
         let head = Head { key, value_type: self.content.value_type(), expires_at: self.expires_at };
         match self.content {
             Content::Text(text) => text.pieces().try_for_each(|it| visit(Passing::Item(head, it))),
+            Content::Items(items) if let Some(tree) = items.tree() => {
+                visit(Passing::Item(head, &tree.root().text()))
+            }
             Content::Items(items) => {
                 items.read().try_for_each(|it| visit(Passing::Item(head, &it)))
             }

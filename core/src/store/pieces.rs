@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::store::Type;
-use crate::store::collection::{Collection, Edit, Items, Layout, verify};
+use crate::store::collection::{Collection, Edit, Hashing, Items, Layout, verify};
 use crate::store::content::{Body, Content};
 use crate::store::text::{Blocks, Text};
 use crate::store::waste::Waste;
@@ -33,6 +33,11 @@ impl Body {
         }
     }
 
+    /// Whether it is a document that the digest covers by its pieces.
+    pub(super) fn is_hashed_by_pieces(&self) -> bool {
+        matches!(self.content(), Content::Items(it) if it.hashing() == Some(Hashing::Pieces))
+    }
+
     /// The number of bytes to read.
     pub(super) fn stream_len(&self) -> usize {
         match self.content() {
@@ -53,6 +58,7 @@ impl Body {
             },
             Content::Items(items) => match items.packed() {
                 Some(bytes) => Text::Whole(bytes),
+                None if items.tree().is_some() => return read_document(items, place, most, out),
                 None => return read_items(items, place, most, out),
             },
         };
@@ -61,6 +67,17 @@ impl Body {
             place.offset += piece.len();
         }
     }
+}
+
+/// The same bytes as [`read_items`] gives for a list of one element.
+fn read_document(items: Items<'_>, place: &mut Place, most: usize, out: &mut Vec<u8>) {
+    let root = items.document().root();
+    let range = [place.offset, (LENGTH + root.size()).min(place.offset.saturating_add(most))];
+    let [from, to] = range.map(|at| at.min(LENGTH));
+    out.extend_from_slice(&(root.size() as u32).to_le_bytes()[from..to]);
+    let [from, to] = range.map(|at| at.saturating_sub(LENGTH));
+    root.visit(from..to, &mut |piece| out.extend_from_slice(piece));
+    place.offset = range[1];
 }
 
 fn read_items(items: Items<'_>, place: &mut Place, most: usize, out: &mut Vec<u8>) {
@@ -88,17 +105,18 @@ pub(super) struct Partial {
     kind: Type,
     body: Body,
     has_trees: bool,
+    hashing: Hashing,
     /// Bytes that are not in `body` yet.
     rest: Vec<u8>,
 }
 
 impl Partial {
-    pub(super) fn new(kind: Type, has_trees: bool) -> Self {
+    pub(super) fn new(kind: Type, has_trees: bool, hashing: Hashing) -> Self {
         let body = match kind {
             Type::String => Body::default(),
             _ => Body::Items(Collection::new(kind)),
         };
-        Self { kind, body, has_trees, rest: Vec::new() }
+        Self { kind, body, has_trees, hashing, rest: Vec::new() }
     }
 
     /// Its type, and whether it is a collection in trees or a sparse string.
@@ -130,7 +148,7 @@ impl Partial {
         let mut reader = Reader::new(&self.rest);
         let mut left = reader.len();
         while let Ok(item) = reader.bytes() {
-            edit.load(item)?;
+            edit.load(item, self.hashing)?;
             left = reader.len();
         }
         self.rest.drain(..self.rest.len() - left);

@@ -126,6 +126,11 @@ impl Store {
                 text.range(from, end).for_each(|piece| out.extend_from_slice(piece));
                 (end, text.len())
             }
+            Some(Content::Items(items)) if let Some(tree) = items.tree().filter(|_| from == 0) => {
+                put_short(out, &tree.root().text());
+                count = 1;
+                (1, 1)
+            }
             Some(Content::Items(items)) => {
                 for item in items.read_from(from) {
                     put_short(out, &item);

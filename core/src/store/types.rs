@@ -19,7 +19,7 @@ pub enum Type {
     SortedSet,
     /// Entries in the order of their ids.
     Stream,
-    /// A JSON document. It is stored like a list whose only element is its text.
+    /// A JSON document. To snapshots and records, it is a list whose only element is its text.
     Json,
 }
 

@@ -18,6 +18,7 @@ use crate::store::tree::Bin;
 #[derive(Debug, Default)]
 pub(super) struct Waste {
     pub(super) trees: Bin,
+    pub(super) documents: driftless_json::Bin,
     texts: Vec<Blocks>,
     tables: Vec<Vec<Segment>>,
     sets: Vec<Set>,
@@ -39,10 +40,13 @@ pub(super) const SPARE_MOST: usize = 4096;
 const SEGMENT_STEPS: usize = 16;
 /// The deadlines that a step frees: about two nodes of their tree.
 const DEADLINES_A_STEP: usize = 16;
+/// The nodes of a document that a step frees: about a page.
+const NODES_A_STEP: usize = 16;
 
 impl Waste {
     pub(super) fn is_empty(&self) -> bool {
         self.trees.is_empty()
+            && self.documents.is_empty()
             && self.texts.is_empty()
             && self.tables.is_empty()
             && self.sets.is_empty()
@@ -75,6 +79,7 @@ impl Waste {
 
     pub(super) fn append(&mut self, other: Self) {
         self.trees.append(other.trees);
+        self.documents.append(other.documents);
         self.texts.extend(other.texts);
         self.tables.extend(other.tables);
         self.sets.extend(other.sets);
@@ -104,6 +109,9 @@ impl Waste {
                 if !blocks.free_last() {
                     self.texts.pop();
                 }
+            } else if !self.documents.is_empty() {
+                steps -= 1;
+                self.documents.free(NODES_A_STEP);
             } else {
                 self.trees.free(steps);
                 return;

@@ -63,9 +63,12 @@ pub fn json_paths(bytes: &[u8]) {
     let Ok(path) = Path::parse(parts.next().unwrap_or_default()) else { return };
     let text = parts.next().and_then(|text| Document::parse(text).ok());
     let text = text.map_or_else(|| canonical(DOCUMENT.as_bytes()), Document::into_text);
-    let Ok(matches) = path.select(&text, &mut Steps::new(STEPS)) else { return };
+    let Ok(matches) = path.select(driftless_json::Value::root(&text), &mut Steps::new(STEPS))
+    else {
+        return;
+    };
     for value in matches.values() {
-        assert_eq!(canonical(value.text()), value.text(), "a match is a whole value");
+        assert_eq!(canonical(&value.text()), *value.text(), "a match is a whole value");
     }
 
     let new = Document::parse(br#"{"a":null,"b":{"c":[1]}}"#).expect("it is JSON");
@@ -77,7 +80,7 @@ pub fn json_paths(bytes: &[u8]) {
         remove.remove(matches);
     }
     for mut edit in edits {
-        let len = edit.result_len(&text);
+        let len = edit.result_len(text.len());
         let result = edit.apply(&text, &mut Steps::new(u64::MAX)).expect("a copy has the steps");
         assert_eq!(result.len(), len);
         assert_eq!(canonical(&result), result);

@@ -194,8 +194,8 @@ impl Document for Value<'_> {
         self.items.as_chunks().0.iter().map(|[name, value]| (*name, *value))
     }
 
-    fn text(&self) -> &[u8] {
-        &self.text
+    fn root(&self) -> driftless_json::Value<'_> {
+        driftless_json::Value::root(&self.text)
     }
 
     fn bytes(&self) -> usize {

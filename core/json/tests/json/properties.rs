@@ -12,7 +12,7 @@ const NAMES: [&str; 4] = ["a", "b", "c,]", "\"}\\"];
 pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
-    fn below(&mut self, end: usize) -> usize {
+    pub(crate) fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.0 >> 33) as usize % end
     }
@@ -93,7 +93,7 @@ fn changed(
     if matches.iter().any(|it| it == at) { change(value) } else { Some(value) }
 }
 
-fn merged(target: Value, patch: &Value) -> Value {
+pub(crate) fn merged(target: Value, patch: &Value) -> Value {
     let Value::Object(patch) = patch else { return patch.clone() };
     let mut members = if let Value::Object(members) = target { members } else { Map::new() };
     for (name, change) in patch {
@@ -145,7 +145,8 @@ fn paths_read_and_change_the_same_values_as_in_a_tree() {
         matched += u64::from(pointers.len() > 1);
 
         let steps = &mut Steps::new(u64::MAX);
-        let matches = Path::parse(path.as_bytes()).unwrap().select(text.as_bytes(), steps).unwrap();
+        let root = driftless_json::Value::root(text.as_bytes());
+        let matches = Path::parse(path.as_bytes()).unwrap().select(root, steps).unwrap();
         let document = Document::parse(new.to_string().as_bytes()).unwrap();
         let [mut set, mut merge, mut remove]: [Edit<'_>; 3] = Default::default();
         matches.values().try_for_each(|value| set.set(value, &document)).unwrap();

@@ -1,8 +1,8 @@
 //! Logs replay by these results, so none of them may change.
 
-use driftless_json::{Limit, Path, Rules};
+use driftless_json::{Checksum, Limit, Path, Rules};
 
-use crate::{canonical, select};
+use crate::{canonical, select, select_by};
 
 /// Checks lines of `input -> output`.
 fn check(table: &str, function: impl Fn(&str) -> String) {
@@ -111,12 +111,37 @@ fn the_limits_are_exact() {
 }
 
 #[test]
-fn steps_grow_in_proportion_to_the_document() {
+fn the_earlier_steps_grow_in_proportion_to_the_document() {
     let document = |rows| format!("[{}0]", r#"{"id":7,"tags":["a","b"]},"#.repeat(rows));
     for path in ["$[-1]", "$..id", "$[?(@.id==$[0].id)].tags[1]"] {
-        let [small, large] = [1_000, 10_000].map(|rows| select(path, &document(rows)).unwrap().1);
+        let [small, large] =
+            [1_000, 10_000].map(|rows| select_by(Rules::Earlier, path, &document(rows)).unwrap().1);
         assert!((9 * small..=11 * small).contains(&large), "{path}: {small} and {large}");
     }
+}
+
+#[test]
+fn a_child_of_a_large_value_has_fixed_steps_however_large_that_is() {
+    for rows in [1_000, 100_000] {
+        let members: String = (0..rows).map(|row| format!(r#""k{row}":{{"n":7}},"#)).collect();
+        let text = format!(r#"{{{members}"v":[{}8]}}"#, "[7,7],".repeat(rows));
+        check(
+            "$.k0.n -> 7 in 129
+            $.k900.n -> 7 in 1125
+            $.other -> in 1056
+            $.v[900][1] -> 7 in 2201
+            $.v[-1] -> 8 in 3170",
+            |path| {
+                let (matches, steps) = select(path, &text).unwrap();
+                [matches, vec![format!("in {steps}")]].concat().join(" ")
+            },
+        );
+    }
+}
+
+#[test]
+fn a_text_has_a_fixed_checksum() {
+    assert_eq!(Checksum::of(br#"{"a":[1,2,3],"b":"text"}"#).number(), 0x8063_9570_B312_6BBA);
 }
 
 #[test]

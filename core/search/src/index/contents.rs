@@ -54,7 +54,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         }
         self.spend(document.bytes() / BYTES_A_STEP)?;
         if index.definition.is_on_json {
-            contents.push(Content { name: b"$", value: document.text().into() });
+            contents.push(Content { name: b"$", value: document.root().text() });
             return Ok(contents);
         }
         let named = contents.len();
@@ -109,9 +109,9 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         Ok(found.first().and_then(|value| match value.kind() {
             Kind::Null => None,
             Kind::String => value.string(),
-            Kind::Boolean if value.text() == b"true" => Some(Cow::Borrowed(&b"1"[..])),
+            Kind::Boolean if value.is_true() => Some(Cow::Borrowed(&b"1"[..])),
             Kind::Boolean => Some(Cow::Borrowed(&b"0"[..])),
-            _ => Some(value.text().into()),
+            _ => Some(value.text()),
         }))
     }
 }

@@ -23,7 +23,10 @@ pub(super) struct Entry<D> {
     pub(super) is_over_limit: bool,
     /// The number of its words.
     pub(super) length: u32,
-    /// `field | length u16 | bytes` for each number, and for each text or tag with SORTABLE.
+    /// What its values count towards the limit of a document.
+    pub(super) indexed_bytes: u32,
+    /// `field | length u16 | bytes` for each number, and for each text or tag with SORTABLE,
+    /// in the order of the fields.
     kept: Box<[u8]>,
 }
 
@@ -34,28 +37,59 @@ impl<D> Entry<D> {
 }
 
 impl<D: Document> Entry<D> {
-    /// The entry of a document whose words are not counted yet.
-    pub(super) fn new(key: Box<[u8]>, document: D, analysis: &Analysis) -> Self {
+    /// The entry of a document whose words and bytes are not counted yet. The `old` one has the
+    /// values of the fields that are unchanged.
+    pub(super) fn new(
+        key: Box<[u8]>,
+        document: D,
+        analysis: &Analysis,
+        old: Option<&Self>,
+    ) -> Self {
         let mut kept = Vec::new();
-        let mut keep = |field: FieldId, bytes: &[u8]| {
-            let length = u16::try_from(bytes.len()).expect("sorted texts are short");
-            kept.push(field);
-            kept.extend(length.to_le_bytes());
-            kept.extend_from_slice(bytes);
-        };
-        for (field, number) in &analysis.numbers {
-            keep(*field, &ordered(*number).to_be_bytes());
+        let mut numbers = analysis.numbers.iter().peekable();
+        let mut texts = analysis.sort_texts.iter().peekable();
+        let mut unchanged = analysis.unchanged.iter().peekable();
+        for field in (0..=FieldId::MAX).take(analysis.searchable.len()) {
+            let mut keep = |bytes: &[u8]| {
+                let length = u16::try_from(bytes.len()).expect("sorted texts are short");
+                kept.push(field);
+                kept.extend(length.to_le_bytes());
+                kept.extend_from_slice(bytes);
+            };
+            while let Some((_, number)) = numbers.next_if(|(of, _)| *of == field) {
+                keep(&ordered(*number).to_be_bytes());
+            }
+            if let Some((_, text)) = texts.next_if(|(of, _)| *of == field) {
+                keep(text);
+            }
+            if unchanged.next_if_eq(&&field).is_some() {
+                old.expect("only an update leaves fields out").kept(field).for_each(keep);
+            }
         }
-        for (field, text) in &analysis.sort_texts {
-            keep(*field, text);
+        let kept = kept.into();
+        Self {
+            key,
+            document,
+            failure: None,
+            is_over_limit: false,
+            length: 0,
+            indexed_bytes: 0,
+            kept,
         }
-        Self { key, document, failure: None, is_over_limit: false, length: 0, kept: kept.into() }
     }
 
     pub(super) fn failed(key: Box<[u8]>, document: D, why: &Error) -> Self {
         let failure = Some(why.to_string().into());
         let is_over_limit = matches!(why, Error::OverLimit(_));
-        Self { key, document, failure, is_over_limit, length: 0, kept: Box::default() }
+        Self {
+            key,
+            document,
+            failure,
+            is_over_limit,
+            length: 0,
+            indexed_bytes: 0,
+            kept: Box::default(),
+        }
     }
 
     /// The values that it keeps for a field. They sort as their bytes do.
@@ -90,9 +124,12 @@ impl<D: Document> Entry<D> {
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { key, document, failure, length, kept, .. } = self;
+        let Self { key, document, failure, length, indexed_bytes, kept, .. } = self;
         let version = document.version();
         let deadlines = [document.first_deadline(), document.last_deadline()];
-        format!("{}: {version} {deadlines:?} {failure:?} {length} {kept:?}", key.escape_ascii())
+        format!(
+            "{}: {version} {deadlines:?} {failure:?} {length} {indexed_bytes} {kept:?}",
+            key.escape_ascii()
+        )
     }
 }

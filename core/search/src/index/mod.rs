@@ -72,8 +72,8 @@ pub trait Document {
     fn field(&self, name: &[u8]) -> Option<&[u8]>;
     /// The names and values of all fields of a hash.
     fn fields(&self) -> impl Iterator<Item = (&[u8], &[u8])>;
-    /// The canonical text of a JSON document.
-    fn text(&self) -> &[u8];
+    /// The whole of a JSON document.
+    fn root(&self) -> driftless_json::Value<'_>;
     /// The bytes of its contents.
     fn bytes(&self) -> usize;
     /// The bytes of memory that it shares with nobody.

@@ -317,9 +317,9 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         self.spend(Number::STEPS)?;
         Ok(found.first().and_then(|value| match value.kind() {
             JsonKind::Null => Some(Value::Null),
-            JsonKind::Boolean => Some(Value::truth(value.text() == b"true")),
+            JsonKind::Boolean => Some(Value::truth(value.is_true())),
             JsonKind::String => value.string().map(Value::Text),
-            JsonKind::Array | JsonKind::Object => Some(Value::text(value.text())),
+            JsonKind::Array | JsonKind::Object => Some(Value::Text(value.text())),
             JsonKind::Number => value.number().map(Number::to_float).map(Value::number),
         }))
     }
@@ -327,7 +327,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     fn whole(&mut self, document: &'a D) -> Result<Value<'a>, Error> {
         check_bytes(document.bytes())?;
         if self.index.definition.is_on_json {
-            return Ok(Value::List(vec![Value::text(b"$"), Value::text(document.text())]));
+            return Ok(Value::List(vec![Value::text(b"$"), Value::Text(document.root().text())]));
         }
         let mut values = Vec::new();
         for (name, value) in document.fields() {

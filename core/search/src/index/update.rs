@@ -1,7 +1,8 @@
 //! Replaces the document of a key. That may take longer than a turn, so an update can pause.
 //!
 //! It reads both documents field by field, and gathers the records of the fields that differ. Then
-//! it swaps the entry, and changes those records one by one.
+//! it swaps the entry, and changes those records one by one. In a large JSON document, it does not
+//! even read a field whose text a write has left alone.
 //!
 //! **Invariant: at each pause, the counts, names and deadlines agree with the entries.** Only the
 //! records of values do not, so the index can describe itself, but not answer a query.
@@ -10,12 +11,13 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::analysis::Analysis;
+use crate::analysis::{Analysis, is_unchanged};
 use crate::error::{Error, invalid, quoted};
 use crate::field::FieldId;
 use crate::index::entry::Entry;
 use crate::index::gathering::Gathering;
 use crate::index::{Document, Id, Index, Records, SEEK_STEPS, VISIT_STEPS, record};
+use crate::limits::INDEXED_BYTES_MAX;
 
 /// The steps for finding that a record stays.
 const COMPARE_STEPS: usize = 8 * VISIT_STEPS;
@@ -46,6 +48,22 @@ struct Reading<D> {
     next: usize,
     before: Analysis,
     after: Result<Analysis, Error>,
+    /// Whether it may leave out the fields that are unchanged.
+    may_skip: bool,
+}
+
+impl<D> Reading<D> {
+    fn new(key: Box<[u8]>, document: Option<D>, may_skip: bool) -> Self {
+        let before = Analysis::default();
+        Self { key, document, next: 0, before, after: Ok(Analysis::default()), may_skip }
+    }
+
+    /// What all values of the new document count, unless it has failed.
+    fn indexed_bytes(&self, old: Option<&Entry<D>>) -> Option<usize> {
+        let unchanged = old.map_or(0, |old| old.indexed_bytes as usize) - self.before.indexed_bytes;
+        let all = unchanged + self.after.as_ref().ok()?.indexed_bytes;
+        (all <= INDEXED_BYTES_MAX).then_some(all)
+    }
 }
 
 /// What takes the place of an entry and its vectors.
@@ -53,6 +71,8 @@ struct Reading<D> {
 struct Swap<D> {
     entry: Option<Entry<D>>,
     vectors: Vec<(FieldId, Vec<u8>)>,
+    /// The fields that keep their vectors.
+    unchanged: Vec<FieldId>,
 }
 
 impl<D> Update<D> {
@@ -86,16 +106,9 @@ impl<R: Records, D: Document> Index<R, D> {
     pub fn begin_update(&mut self, key: &[u8], document: Option<D>) -> u64 {
         assert!(!self.is_updating(), "one update follows another");
         if let Some(id) = self.find(key).or_else(|| document.as_ref().map(|_| self.unused_id())) {
-            let reading = Reading {
-                key: key.into(),
-                document,
-                next: 0,
-                before: Analysis::default(),
-                after: Ok(Analysis::default()),
-            };
             self.update = Some(Box::new(Update {
                 id,
-                phase: Phase::Reading(reading),
+                phase: Phase::Reading(Reading::new(key.into(), document, true)),
                 before: Gathering::default(),
                 after: Gathering::default(),
             }));
@@ -157,6 +170,14 @@ impl<R: Records, D: Document> Index<R, D> {
         reading.next += 1;
         let mut spent = 0;
         if let Some(old) = self.indexed_entry(id) {
+            if let (Some(new), Ok(after)) = (&reading.document, &mut reading.after)
+                && reading.may_skip
+                && is_unchanged(field, [&old.document, new], &mut spent)
+            {
+                reading.before.skip();
+                after.skip();
+                return spent;
+            }
             let outcome = reading.before.read(field, &old.document, &mut spent);
             outcome.expect("an analysis can be repeated");
         }
@@ -170,36 +191,49 @@ impl<R: Records, D: Document> Index<R, D> {
 
     fn end_phase(&mut self, update: &mut Update<D>) -> u64 {
         match core::mem::replace(&mut update.phase, Phase::Changing) {
-            Phase::Reading(Reading { key, document, mut before, after, .. }) => {
+            Phase::Reading(reading) => {
+                let old = self.indexed_entry(update.id);
+                let indexed_bytes = reading.indexed_bytes(old);
+                let Reading { key, document, mut before, after, .. } = reading;
+                if indexed_bytes.is_none() && !before.unchanged.is_empty() {
+                    // The document fails, so the records of all its fields have to go.
+                    update.phase = Phase::Reading(Reading::new(key, document, false));
+                    return 0;
+                }
                 let entry = document.map(|document| match &after {
-                    Ok(analysis) => Entry::new(key, document, analysis),
+                    Ok(analysis) => {
+                        let mut entry = Entry::new(key, document, analysis, old);
+                        entry.indexed_bytes = indexed_bytes.expect("it has not failed") as u32;
+                        entry
+                    }
                     Err(why) => Entry::failed(key, document, why),
                 });
                 let mut after = after.unwrap_or_default();
                 before.drop_common(&mut after);
                 let vectors = core::mem::take(&mut after.vectors);
-                update.phase = Phase::Gathering(Swap { entry, vectors });
+                let unchanged = core::mem::take(&mut after.unchanged);
+                update.phase = Phase::Gathering(Swap { entry, vectors, unchanged });
                 update.before = Gathering::of(before);
                 update.after = Gathering::of(after);
                 0
             }
-            Phase::Gathering(Swap { mut entry, vectors }) => {
+            Phase::Gathering(Swap { mut entry, vectors, unchanged }) => {
                 // The fields that have not changed keep their words.
                 let earlier = self.indexed_entry(update.id).map_or(0, |old| old.length);
                 if let Some(entry) = &mut entry {
                     entry.length = earlier - update.before.length + update.after.length;
                 }
-                self.replace_vectors(update.id, &vectors);
+                self.replace_vectors(update.id, &vectors, &unchanged);
                 self.replace_entry(update.id, entry)
             }
             Phase::Changing => unreachable!("it ends with its last record"),
         }
     }
 
-    fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vec<u8>)]) {
+    fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vec<u8>)], unchanged: &[FieldId]) {
         for (field, own) in &mut self.vectors {
             let vector = new.iter().find(|(other, _)| other == field).map(|(_, it)| &it[..]);
-            if own.get(id) == vector {
+            if unchanged.contains(field) || own.get(id) == vector {
                 continue;
             }
             own.remove(id);

@@ -74,8 +74,8 @@ impl Document for Value {
         self.fields.iter().map(|(name, value)| (&name[..], &value[..]))
     }
 
-    fn text(&self) -> &[u8] {
-        &self.text
+    fn root(&self) -> driftless_json::Value<'_> {
+        driftless_json::Value::root(&self.text)
     }
 
     fn bytes(&self) -> usize {

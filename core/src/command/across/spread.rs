@@ -21,7 +21,7 @@ use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
 use crate::command::streams::read::split_by_stream;
 use crate::command::transaction::Queued;
-use crate::command::types::json;
+use crate::command::types::json::{self, FirstError};
 use crate::ids::{Key, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::rope::{Bytes, Rope};
@@ -39,6 +39,8 @@ pub(super) struct Probe {
     is_deriving: bool,
     /// The names that the patterns of SORT form.
     formed: Option<Bytes>,
+    /// The progress of a JSON.MSET that fails.
+    first_error: Option<FirstError>,
     /// The progress of a query.
     pub(super) inquiry: Option<Box<Inquiry>>,
 }
@@ -168,7 +170,7 @@ impl<'a> Spread<'a> {
 
     /// MGET, DEL and their like: each partition gets its own keys.
     fn split(&self, how: Merge, rounds: &mut Rounds) -> Pending {
-        let parts = self.parts();
+        let parts = self.parts_of(&self.keys);
         let homes: Vec<PartitionId> = parts.keys().copied().collect();
         let order = self.keys.iter().map(|it| homes.partition_point(|home| *home < it.home));
         let calls = rounds.collect(|rounds| {
@@ -180,10 +182,10 @@ impl<'a> Spread<'a> {
         Pending::Split(calls, how, order.collect())
     }
 
-    /// The command for each partition, with only the keys of that one.
-    fn parts(&self) -> BTreeMap<PartitionId, Vec<&'a [u8]>> {
+    /// The command for each partition, with only those of some keys that lie there.
+    fn parts_of(&self, keys: &[Named<'a>]) -> BTreeMap<PartitionId, Vec<&'a [u8]>> {
         let mut parts: BTreeMap<PartitionId, Vec<&[u8]>> = BTreeMap::new();
-        for Named { home, at, spec, .. } in &self.keys {
+        for Named { home, at, spec, .. } in keys {
             let words = parts.entry(*home).or_insert_with(|| [self.args.at(0)].into());
             words.extend((*at..at + spec.step()).map(|at| self.args.at(at)));
         }
@@ -198,15 +200,27 @@ impl<'a> Spread<'a> {
     /// JSON.MSET: no document may change if another one fails, so each partition tries its part
     /// first. Its keys share one limit of steps, so a try of each key alone would prove nothing.
     fn set_documents(&self, probe: &mut Probe, rounds: &mut Rounds) -> Option<Pending> {
-        let try_each = |rounds: &mut Rounds| {
-            for (home, words) in self.parts() {
-                let call =
-                    Call { action: Action::Try, words: &encode(&words), ..self.command.call() };
-                rounds.add(home, &call, false);
+        loop {
+            let tried = probe.first_error.as_ref().map_or(self.keys.len(), FirstError::middle);
+            let try_each = |rounds: &mut Rounds| {
+                for (home, words) in self.parts_of(&self.keys[..tried]) {
+                    let words = &encode(&words);
+                    rounds.add(
+                        home,
+                        &Call { action: Action::Try, words, ..self.command.call() },
+                        false,
+                    );
+                }
+            };
+            let mut errors = probe.ask(rounds, try_each)?;
+            errors.retain(|it| it.starts_with(b"-"));
+            if errors.is_empty() && probe.first_error.is_none() {
+                return Some(self.split(Merge::AllOk, rounds));
             }
-        };
-        let error = probe.ask(rounds, try_each)?.into_iter().find(|it| it.starts_with(b"-"));
-        Some(error.map_or_else(|| self.split(Merge::AllOk, rounds), |it| Pending::Ready(it.into())))
+            if let Some(error) = probe.first_error.get_or_insert_default().narrow(tried, errors) {
+                return Some(Pending::Ready(error.into()));
+            }
+        }
     }
 
     /// XREAD and XREADGROUP: one call for each stream. No stream may deliver if another one fails,

@@ -1,18 +1,16 @@
 //! The types that Redis has as modules. Each is a row here, and a folder with its commands.
 //!
-//! The store keeps such a value as one byte string, its *text*, and never looks into it. So
-//! snapshots, digests, copies and rollbacks need nothing new for a type. Code that handles keys of
-//! every type asks the row for the rest.
+//! Snapshots, backups and DUMP hold such a value as one byte string, its *text*. Code that handles
+//! keys of every type asks the row for the rest.
 
 pub(super) mod json;
 
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::run::{Keys, Stop, View};
 use crate::rdb::ModuleId;
 use crate::ring::Level;
-use crate::store::{Type, WrongType};
+use crate::store::Type;
 
 /// All rows.
 pub const MODULE_TYPES: &[ModuleType] = &[json::TYPE];
@@ -66,48 +64,5 @@ impl ModuleType {
     /// The row of the type that an id names, even if it cannot read that encoding.
     pub fn of_name_in(id: ModuleId) -> Option<&'static Self> {
         MODULE_TYPES.iter().find(|row| row.id.has_name_of(id))
-    }
-}
-
-impl<'s> View<'s> {
-    /// The text of a key of this type, by the time of the log. Counts a hit or a miss.
-    pub(super) fn look_module_text(
-        &self,
-        name: &[u8],
-        value_type: Type,
-    ) -> Result<Option<&'s [u8]>, Stop<'static>> {
-        Ok(self.look(name)?.map(|value| value.module_text(value_type)).transpose()?)
-    }
-}
-
-impl Keys<'_> {
-    /// The text of a key of this type that has not ended.
-    pub(super) fn module_text(
-        &self,
-        name: &[u8],
-        value_type: Type,
-    ) -> Result<Option<&[u8]>, WrongType> {
-        self.get(name).map(|value| value.module_text(value_type)).transpose()
-    }
-
-    /// Gives a key this text, and leaves the event of the command. The key keeps its deadline.
-    pub(super) fn set_module_text(&mut self, name: &[u8], value_type: Type, text: &[u8]) {
-        assert!(self.notes.is_none(), "eventual keyspaces refuse the types of modules");
-        let key = self.key(name);
-        let version = self.applying.version;
-        let deadline = self.get(name).and_then(|value| value.expires_at);
-        if self.store.has_event_setting() {
-            self.note_creation(key, false);
-            self.store.note_event(value_type.into(), self.spec.event, key, version);
-        }
-        self.store.set_module_text(key, value_type, text, deadline, version);
-    }
-
-    /// Removes a key that has this type, and leaves the event of the command.
-    pub(super) fn remove_module_text(&mut self, name: &[u8], value_type: Type) {
-        let key = self.key(name);
-        let version = self.applying.version;
-        self.store.note_event(value_type.into(), self.spec.event, key, version);
-        self.store.remove(key, version);
     }
 }

@@ -8,7 +8,9 @@ use crate::store::Type;
 use crate::store::collection::large::Large;
 use crate::store::collection::list::List;
 use crate::store::collection::undo::{Earlier, Undo};
-use crate::store::collection::{Collection, Form, Items, Layout, is_item, name_of, packed};
+use crate::store::collection::{
+    Collection, Form, Hashing, Items, Layout, is_item, name_of, packed,
+};
 use crate::store::waste::{SPARE_MOST, Waste};
 use crate::time::WallTime;
 
@@ -148,7 +150,9 @@ impl<'c> Edit<'c> {
                 Large::Medium(medium) => medium.remove(name),
                 Large::Named(named) => named.remove(name),
                 Large::Records(records) => records.remove(name),
-                Large::List(_) => unreachable!("the items of a list have no names"),
+                Large::List(_) | Large::Document(_) => {
+                    unreachable!("the items of a list have no names")
+                }
             },
         };
         self.changed |= removed;
@@ -169,6 +173,9 @@ impl<'c> Edit<'c> {
 
     /// Adds an element at the end of a list.
     pub fn push(&mut self, item: &[u8]) {
+        if self.is_large_document(item) && self.items().is_empty() {
+            return self.set_document(item, Hashing::Whole);
+        }
         self.before_change(|undo, items| undo.note_splice(items, items.len()..items.len(), 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form
@@ -196,6 +203,9 @@ impl<'c> Edit<'c> {
 
     /// Replaces an element of a list.
     pub(crate) fn replace_at(&mut self, rank: usize, item: &[u8]) {
+        if self.is_large_document(item) && self.items().len() == 1 {
+            return self.set_document(item, Hashing::Whole);
+        }
         self.before_change(|undo, items| undo.note_splice(items, rank..rank + 1, 1));
         self.changed = true;
         if let Form::Packed(bytes) = &mut self.collection.form {
@@ -244,6 +254,7 @@ impl<'c> Edit<'c> {
                 self.waste.trees.add(removed);
             }
             Large::Integers(_) => unreachable!("the members of a set are removed by name"),
+            Large::Document(_) => unreachable!("it is a list now"),
             Large::Medium(medium) => medium.remove_at(ranks),
             Large::Named(named) => {
                 let removed = named.cut(ranks);
@@ -268,14 +279,36 @@ impl<'c> Edit<'c> {
     }
 
     /// Adds an item of a snapshot to the trees, behind all others.
-    pub(in crate::store) fn load(&mut self, item: &[u8]) -> Result<(), Malformed> {
+    pub(in crate::store) fn load(
+        &mut self,
+        item: &[u8],
+        hashing: Hashing,
+    ) -> Result<(), Malformed> {
         if !is_item(self.collection.kind, item) {
             return Err(Malformed);
+        }
+        if (hashing == Hashing::Pieces || self.is_large_document(item)) && self.items().is_empty() {
+            self.set_document(item, hashing);
+            return Ok(());
         }
         let large = self.large();
         let len = large.len();
         large.push(item);
         if large.len() == len + 1 { Ok(()) } else { Err(Malformed) }
+    }
+
+    #[inline]
+    fn is_large_document(&self, item: &[u8]) -> bool {
+        self.collection.kind == Type::Json && self.layout.cuts(item.len())
+    }
+
+    /// Makes a text the only item of a document, as a tree.
+    #[cold]
+    fn set_document(&mut self, text: &[u8], hashing: Hashing) {
+        self.end_undo();
+        self.changed = true;
+        let new = Collection::of_document(self.layout.cut(text), hashing, self.layout);
+        core::mem::replace(self.collection, new).discard(self.waste);
     }
 
     /// Lets `note` write the patch that takes the next change back. It returns false if it cannot.
@@ -293,8 +326,14 @@ impl<'c> Edit<'c> {
         }
     }
 
-    /// The trees. Moves packed items into them.
+    /// The trees. Moves packed items into them. A large document becomes the list that it stands
+    /// for, because a patch treats it as one.
     fn large(&mut self) -> &mut Large {
+        if let Some(tree) = self.items().tree() {
+            let mut list = Large::new(Type::Json, self.layout);
+            list.push(&tree.root().text());
+            *self.collection = Collection::from_large(Type::Json, list);
+        }
         if let Form::Packed(bytes) = &self.collection.form {
             let mut large = Large::new(self.collection.kind, self.layout);
             packed::fields(bytes).for_each(|(_, item)| large.push(item));
@@ -309,9 +348,7 @@ impl<'c> Edit<'c> {
     fn list(&mut self) -> &mut List {
         match self.large() {
             Large::List(list) => list,
-            Large::Integers(_) | Large::Medium(_) | Large::Named(_) | Large::Records(_) => {
-                unreachable!("only a list has elements at places")
-            }
+            _ => unreachable!("only a list has elements at places"),
         }
     }
 }

@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use crate::store::Pass;
 use crate::store::Type;
+use crate::store::collection::document::Document;
 use crate::store::collection::integers::Integers;
 use crate::store::collection::list::List;
 use crate::store::collection::medium::Medium;
@@ -36,6 +37,7 @@ pub(super) enum Large {
     List(List),
     Records(Records),
     Integers(Integers),
+    Document(Document),
 }
 
 impl Large {
@@ -74,7 +76,7 @@ impl Large {
             Self::Medium(medium) => medium.put_if(item, wanted),
             Self::Named(named) => named.put_if(item, wanted),
             Self::Records(records) => records.put_if(item, wanted),
-            Self::List(_) => unreachable!("the items of a list have no names"),
+            Self::List(_) | Self::Document(_) => unreachable!("the items of a list have no names"),
         }
     }
 
@@ -114,6 +116,7 @@ impl Large {
             Self::Named(named) => named.items.len(),
             Self::List(list) => list.items().len(),
             Self::Records(records) => records.items.len(),
+            Self::Document(_) => 1,
         }
     }
 
@@ -130,6 +133,7 @@ impl Large {
             }
             Self::List(list) => list.defragment(pass),
             Self::Records(records) => records.items.defragment(pass),
+            Self::Document(document) => document.defragment(pass),
         }
     }
 
@@ -153,6 +157,7 @@ impl Large {
             Self::Named(named) => named.items.bytes(),
             Self::List(list) => list.items().bytes(),
             Self::Records(records) => records.items.bytes(),
+            Self::Document(document) => document.bytes(),
         }
     }
 
@@ -164,6 +169,7 @@ impl Large {
             Self::Named(named) => named.items.pages(),
             Self::List(list) => list.items().pages(),
             Self::Records(records) => records.items.pages(),
+            Self::Document(_) => 1,
         }
     }
 
@@ -188,6 +194,7 @@ impl Large {
             Self::Named(named) => named.sum,
             Self::List(list) => list.sum(),
             Self::Records(records) => records.sum,
+            Self::Document(document) => document.sum,
         }
     }
 
@@ -199,6 +206,7 @@ impl Large {
             Self::Named(named) => named.items.items().fold(0, add),
             Self::List(list) => list.recompute_sum(),
             Self::Records(records) => records.items.items().fold(0, add),
+            Self::Document(document) => document.recompute_sum(),
         }
     }
 
@@ -212,6 +220,7 @@ impl Large {
             *budget > 0
         };
         let _ = match self {
+            Self::Document(document) => return document.verify(parts, budget),
             Self::Integers(set) => set.members(from).all(|member| add(&member, 1)),
             Self::Named(named) => {
                 named.items.walk(from..named.items.len()).all(|(_, item)| add(item, 1))
@@ -236,6 +245,7 @@ impl Large {
             Self::Integers(_) => unreachable!("the set has keys now"),
             Self::Named(Named { items, .. }) => items.replace(&items.place(last), item),
             Self::List(list) => list.spoil(last, item),
+            Self::Document(document) => return document.spoil(item, rehash),
             Self::Medium(Medium { items, .. }) | Self::Records(Records { items, .. }) => {
                 items.replace(&items.place(last), item);
             }
@@ -248,6 +258,7 @@ impl Large {
                 Self::Named(named) => named.sum = sum,
                 Self::List(list) => list.set_sum(sum),
                 Self::Records(records) => records.sum = sum,
+                Self::Document(document) => document.sum = sum,
             }
         }
     }
@@ -261,6 +272,7 @@ impl Large {
             }
             Self::List(list) => list.items().memory(),
             Self::Records(records) => records.items.memory(),
+            Self::Document(document) => document.tree.memory(),
         };
         size_of::<Self>() + trees
     }
@@ -278,6 +290,7 @@ impl Large {
             }
             Self::List(list) => waste.trees.add(list.into_items()),
             Self::Records(records) => waste.trees.add(records.items),
+            Self::Document(document) => waste.documents.add(document.tree),
         }
     }
 
@@ -290,6 +303,7 @@ impl Large {
             Self::Named(named) => named.check(),
             Self::List(list) => list.items().check(),
             Self::Records(records) => records.check(),
+            Self::Document(_) => {}
         }
     }
 }

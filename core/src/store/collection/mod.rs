@@ -9,7 +9,7 @@
 //! | hash | see [`hash`] |
 //! | sorted set | the score in 8 bytes that sort as the scores do, then the member |
 //! | stream | a record: see [`stream`] |
-//! | document | the whole text |
+//! | document | the whole text: see [`document`] |
 //!
 //! The items of a small collection are packed: they follow one another, each after its length. A
 //! collection that outgrows [`Layout::packed`] moves into trees of pages and stays there. Trees are
@@ -22,6 +22,7 @@
 //! by its items in both forms, and so is a stream.
 
 mod builder;
+mod document;
 mod edit;
 mod hash;
 mod integers;
@@ -42,6 +43,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub(crate) use builder::Builder;
+pub(crate) use document::{DocumentText, Hashing};
 pub use edit::Edit;
 pub use hash::Field;
 pub(crate) use item::Item;
@@ -51,6 +53,9 @@ pub use read::Items;
 pub use sorted::{Score, score_of};
 pub(super) use undo::Earlier;
 
+use driftless_json::Tree;
+
+use crate::store::collection::document::Document;
 use crate::store::collection::large::Large;
 use crate::store::content::Parts;
 use crate::store::stream;
@@ -111,6 +116,11 @@ impl Collection {
         Self { kind, form: Form::Large(Box::new(large)) }
     }
 
+    /// A large document.
+    pub(super) fn of_document(tree: Tree, hashing: Hashing, layout: Layout) -> Self {
+        Self::from_large(Type::Json, Large::Document(Document::new(tree, hashing, layout)))
+    }
+
     /// The items.
     pub fn items(&self) -> Items<'_> {
         match &self.form {
@@ -149,7 +159,10 @@ impl Collection {
     /// The members of sorted sets stay, because two trees hold them.
     pub(super) fn spoil(&mut self, rehash: bool) -> bool {
         let last = self.items().len() - 1;
-        let item = self.items().read_at(last).map(|item| item.to_vec());
+        let item = match self.items().tree() {
+            Some(tree) => Some(tree.root().text().into_owned()),
+            None => self.items().read_at(last).map(|item| item.to_vec()),
+        };
         let Some(mut item) = item.filter(|_| self.kind != Type::SortedSet) else { return false };
         if self.kind == Type::Stream && !stream::ends_with_value(&item) {
             return false;
@@ -166,9 +179,9 @@ impl Collection {
 
     /// Hands over the pages, to be freed little by little.
     pub(super) fn discard(self, waste: &mut Waste) {
-        // The text of a module is one page, which each write replaces. If it waited, a transaction
+        // A small document is one page, which each write replaces. If it waited, a transaction
         // would keep a copy for each of its commands.
-        let is_one_text = self.kind.is_of_module();
+        let is_one_text = self.kind.is_of_module() && self.items().tree().is_none();
         if let Form::Large(large) = self.form
             && !is_one_text
         {

@@ -31,7 +31,9 @@ pub(in crate::store) struct Comparison {
 impl Comparison {
     /// Whether two collections have trees of one kind.
     pub(in crate::store) fn is_possible(old: &Collection, new: &Collection) -> bool {
-        old.kind == new.kind && matches!((&old.form, &new.form), (Form::Large(_), Form::Large(_)))
+        let has_items_in_trees =
+            |it: &Collection| matches!(it.form, Form::Large(_)) && it.items().tree().is_none();
+        old.kind == new.kind && has_items_in_trees(old) && has_items_in_trees(new)
     }
 
     /// Appends the next body, of about the cost `most`. Returns its cost beside its bytes, and

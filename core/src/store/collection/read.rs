@@ -1,17 +1,21 @@
 //! Reading a collection.
 //!
 //! A set of [integers](super::integers) has no text to lend. So code of this crate that may meet a
-//! set calls `find` and the methods that begin with `read`.
+//! set calls `find` and the methods that begin with `read`. A large [document](super::document) has
+//! none either, so code that may meet one asks for its tree first.
 
 use alloc::vec::{self, Vec};
 use core::ops::Range;
 
+use driftless_json::Tree;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::store::Type;
 use crate::store::collection::integers::text_of;
 use crate::store::collection::large::{Large, key_of};
-use crate::store::collection::{Collection, Field, Item, last_order, name_of, order_of, packed};
+use crate::store::collection::{
+    Collection, DocumentText, Field, Hashing, Item, last_order, name_of, order_of, packed,
+};
 use crate::store::stream::is_entry;
 use crate::store::tree::{self, Hashed, Keyed, Sorted as _, Unkeyed};
 use crate::time::WallTime;
@@ -19,7 +23,8 @@ use crate::time::WallTime;
 /// The items of a collection.
 ///
 /// A set of a few hundred integers holds no text. The first method that lends one of its items
-/// makes a copy as text, which lasts until the set changes and is not counted as its memory.
+/// makes a copy as text, which lasts until the set changes and is not counted as its memory. The
+/// same holds for a large JSON document, whose text is in pieces.
 #[derive(Clone, Copy, Debug)]
 pub struct Items<'a> {
     kind: Type,
@@ -95,7 +100,9 @@ impl<'a> Items<'a> {
             Form::Large(Large::Medium(medium)) => medium.find(name).item,
             Form::Large(Large::Named(named)) => named.get(name),
             Form::Large(Large::Records(records)) => records.find(name).item,
-            Form::Large(Large::List(_)) => unreachable!("the items of a list have no names"),
+            Form::Large(Large::List(_) | Large::Document(_)) => {
+                unreachable!("the items of a list have no names")
+            }
         }
     }
 
@@ -123,6 +130,10 @@ impl<'a> Items<'a> {
                 let items: Vec<_> = items.skip(ranks.start).take(ranks.len()).collect();
                 Walk(Source::Packed(items.into_iter()))
             }
+            Form::Large(Large::Document(document)) => {
+                let text: Vec<_> = clamp(1).map(|_| document.lent()).collect();
+                Walk(Source::Packed(text.into_iter()))
+            }
             Form::Large(Large::List(list)) => {
                 Walk(Source::Sequence(list.items().walk(clamp(list.items().len()))))
             }
@@ -142,6 +153,24 @@ impl<'a> Items<'a> {
                 }
             }
         }
+    }
+
+    /// The text of a JSON document.
+    #[inline]
+    pub(crate) fn document(self) -> DocumentText<'a> {
+        let small = || DocumentText::Small(self.at(0).expect("no collection is empty"));
+        self.tree().map_or_else(small, DocumentText::Large)
+    }
+
+    /// The pieces of a large document.
+    #[inline]
+    pub(in crate::store) fn tree(self) -> Option<&'a Tree> {
+        if let Form::Large(Large::Document(it)) = self.form { Some(&it.tree) } else { None }
+    }
+
+    /// How the digest covers it, if it is a large document.
+    pub(in crate::store) fn hashing(self) -> Option<Hashing> {
+        if let Form::Large(Large::Document(it)) = self.form { Some(it.hashing) } else { None }
     }
 
     /// As [`Items::get`], but copies no set.
@@ -367,6 +396,10 @@ fn deadlines(bytes: &[u8]) -> impl Iterator<Item = Option<WallTime>> {
 
 impl PartialEq for Items<'_> {
     fn eq(&self, other: &Self) -> bool {
+        if self.tree().or(other.tree()).is_some() {
+            let text = |it: &Self| it.document().root().text();
+            return self.kind == other.kind && text(self) == text(other);
+        }
         self.kind == other.kind && self.read().eq(other.read())
     }
 }

@@ -41,8 +41,8 @@ impl driftless_search::Document for Document {
         self.collection.items().iter().map(Field::of).map(|field| (field.name, field.value))
     }
 
-    fn text(&self) -> &[u8] {
-        self.collection.items().at(0).expect("no collection is empty")
+    fn root(&self) -> driftless_json::Value<'_> {
+        self.collection.items().document().root()
     }
 
     fn bytes(&self) -> usize {

@@ -7,7 +7,7 @@ use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::rng::{Chance, Seed};
 use crate::store::index::{Catalog, IndexState, StoredDefinition, Upkeep};
-use crate::store::{Content, Field, Rollback, Store, Type, Version};
+use crate::store::{Content, DocumentText, Field, Hashing, Rollback, Store, Type, Version};
 use crate::time::WallTime;
 
 const DEFINITIONS: [&str; 2] = [
@@ -48,7 +48,8 @@ fn change(name: &str, chance: &mut Chance, store: &mut Store, version: Version) 
         2 => _ = store.set_expiry(key(name), deadline, version),
         3 => {
             let text = format!("{{\"n\":{}}}", chance.up_to(9));
-            store.set_module_text(key(name), Type::Json, text.as_bytes(), deadline, version);
+            let text = (DocumentText::Small(text.as_bytes()), Hashing::Pieces);
+            store.set_document(key(name), text, deadline, version);
         }
         _ => {
             let field = [b"t", b"n", b"w"][chance.up_to(2) as usize];

@@ -182,13 +182,13 @@ fn resp<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
 fn put_value(value: Value<'_>, levels: usize, steps: &mut Steps, reply: &mut Reply<'_>) -> Put {
     match value.kind() {
         Kind::Null => reply.null(),
-        Kind::Boolean => reply.simple(if value.text() == b"true" { "true" } else { "false" }),
+        Kind::Boolean => reply.simple(if value.is_true() { "true" } else { "false" }),
         Kind::Number => {
             steps.spend(Number::STEPS)?;
             put_number(value.number(), reply);
         }
         Kind::String => {
-            steps.take(value.text().len())?;
+            steps.take(value.size())?;
             reply.bulk(&value.string().unwrap_or_default());
         }
         kind @ (Kind::Array | Kind::Object) => {
@@ -245,7 +245,7 @@ fn memory<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
         }
         let matches = matches.unwrap_or_default();
         report(Some(&matches), target, None, &Otherwise::usual(target), reply, |value, reply| {
-            reply.count(value.text().len() as u64);
+            reply.count(value.size() as u64);
             Ok(())
         })
     })

@@ -109,7 +109,7 @@ fn mget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
             let mut text = Text { bytes: Vec::new(), steps: &mut read.steps, reply };
             match (matches.as_ref().and_then(Matches::first), &matches, target.is_legacy()) {
                 (_, None, _) | (None, _, true) => reply.null(),
-                (Some(first), _, true) => text.send_as(first.text(), Layout::default())?,
+                (Some(first), _, true) => text.send_as(first, Layout::default())?,
                 (_, Some(all), false) => {
                     text.add_list(all)?;
                     text.send(Layout::default())?;
@@ -132,7 +132,7 @@ struct Text<'t, 'r> {
 
 impl Text<'_, '_> {
     /// Adds an object with a member for each different path. One `$` path makes all values lists.
-    fn add_object<'a>(&mut self, document: &[u8], targets: &[Target<'a>]) -> Done<'a> {
+    fn add_object<'a>(&mut self, document: Value<'_>, targets: &[Target<'a>]) -> Done<'a> {
         let is_legacy = targets.iter().all(Target::is_legacy);
         let mut seen = BTreeSet::new();
         for (at, target) in targets.iter().filter(|it| seen.insert(it.text)).enumerate() {
@@ -146,19 +146,31 @@ impl Text<'_, '_> {
     }
 
     /// Adds the list of all matches, or only the first one.
-    fn add_matches<'a>(&mut self, document: &[u8], target: &Target<'a>, first: bool) -> Done<'a> {
+    fn add_matches<'a>(
+        &mut self,
+        document: Value<'_>,
+        target: &Target<'a>,
+        first: bool,
+    ) -> Done<'a> {
         let matches = target.path.select(document, self.steps)?;
         if first {
-            Ok(self.add(matches.first().ok_or(target.absent())?.text())?)
+            Ok(self.add_value(matches.first().ok_or(target.absent())?)?)
         } else {
             Ok(self.add_list(&matches)?)
         }
     }
 
     fn add_list(&mut self, matches: &Matches<'_>) -> Result<(), Limit> {
-        let len: usize = matches.values().map(|value| value.text().len() + 1).sum();
+        let len: usize = matches.values().map(|value| value.size() + 1).sum();
         if self.reserve(len.max(1) + 1)? {
-            Value::put_array(matches.values().map(Value::text), &mut self.bytes);
+            Value::put_array(matches.values(), &mut self.bytes);
+        }
+        Ok(())
+    }
+
+    fn add_value(&mut self, value: Value<'_>) -> Result<(), Limit> {
+        if self.reserve(value.size())? {
+            value.put(&mut self.bytes);
         }
         Ok(())
     }
@@ -183,18 +195,19 @@ impl Text<'_, '_> {
     /// Replies with all that was added.
     fn send(mut self, layout: Layout<'_>) -> Result<(), Limit> {
         let text = core::mem::take(&mut self.bytes);
-        self.send_as(&text, layout)
+        self.send_as(Value::root(&text), layout)
     }
 
-    /// Replies with a text that is already whole.
-    fn send_as(mut self, text: &[u8], layout: Layout<'_>) -> Result<(), Limit> {
+    /// Replies with one value.
+    fn send_as(mut self, value: Value<'_>, layout: Layout<'_>) -> Result<(), Limit> {
         if layout == Layout::default() {
-            self.steps.write(text.len())?;
-            self.reply.bulk(text);
+            self.steps.write(value.size())?;
+            self.reply.bulk_of(value.size(), |out| value.put(out));
             return Ok(());
         }
-        self.steps.allow(text.len());
-        self.steps.take(text.len() * Layout::STEPS_PER_BYTE)?;
+        self.steps.allow(value.size());
+        self.steps.take(value.size() * Layout::STEPS_PER_BYTE)?;
+        let text = &value.text();
         if self.reserve(layout.printed_len(text))? {
             layout.print(text, &mut self.bytes);
             self.reply.bulk(&self.bytes);

@@ -2,6 +2,7 @@
 
 pub(in crate::command) mod facts;
 mod fault;
+mod first_error;
 pub(in crate::command) mod get;
 pub(in crate::command) mod set;
 mod target;
@@ -9,6 +10,7 @@ pub(in crate::command) mod update;
 mod work;
 
 pub(in crate::command) use fault::Fault;
+pub(in crate::command) use first_error::FirstError;
 
 use crate::bytes::Malformed;
 use crate::command::cost::Growth;
@@ -64,7 +66,12 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32, summary: &'sta
         .revised_at(Level::RELEASE_0_8)
         .merges(Merging::Refused(Reason::Nests))
         .categories(category::JSON)
-        .docs(GROUP, SINCE, summary, "O(N) where N is the size of the document.")
+        .docs(
+            GROUP,
+            SINCE,
+            summary,
+            "O(log(N)) for each value that the path visits, where N is the size of the document.",
+        )
 }
 
 /// The row of a read.
@@ -72,7 +79,7 @@ const fn reading(name: &'static str, arity: i8, run: ReadFn, summary: &'static s
     row(name, arity, Run::Read(run), READONLY, summary).keys(TAKE)
 }
 
-/// The row of a write that makes no document longer. Like all writes, it may copy the whole text.
+/// The row of a write that makes no document longer. Like all writes, it may visit the whole text.
 const fn writing(name: &'static str, arity: i8, run: WriteFn, summary: &'static str) -> Spec {
     row(name, arity, Run::Write(run), WRITE, summary).keys(CHANGE).rereading()
 }

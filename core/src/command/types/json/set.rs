@@ -76,11 +76,11 @@ impl<'a> Assignment<'a> {
                 write.replace(name, value)?;
                 Ok(true)
             }
-            (true, ..) => write.edit(name, |text, edit, steps| {
-                let matches = path.select(text, steps)?;
+            (true, ..) => write.edit(name, |root, edit, steps| {
+                let matches = path.select(root, steps)?;
                 match (matches.is_empty(), mode) {
                     (true, Mode::OnlyExisting) | (false, Mode::OnlyNew) => return Ok(false),
-                    (true, _) => return add(text, &path.place(), &value, edit, steps),
+                    (true, _) => return add(root, &path.place(), &value, edit, steps),
                     (false, Mode::Merge) => edit.merge(matches, &value, steps)?,
                     (false, _) => matches.values().try_for_each(|old| edit.set(old, &value))?,
                 }
@@ -92,7 +92,7 @@ impl<'a> Assignment<'a> {
 
 /// Adds a member, if the path names one in an object that exists.
 fn add(
-    text: &[u8],
+    root: Value<'_>,
     place: &Place<'_>,
     value: &Document,
     edit: &mut Edit<'_>,
@@ -101,7 +101,7 @@ fn add(
     match place {
         Place::Member { parent, name } => {
             let object =
-                parent.select(text, steps)?.values().last().filter(|it| it.kind() == Kind::Object);
+                parent.select(root, steps)?.values().last().filter(|it| it.kind() == Kind::Object);
             Ok(object.map(|object| edit.add(object, name, value)).transpose()?.is_some())
         }
         Place::Element => Err(NO_ELEMENT.into()),
@@ -172,7 +172,7 @@ fn del<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a>
             write.remove(name);
             return Ok(1);
         }
-        write.edit(name, |text, edit, steps| Ok(edit.remove(path.select(text, steps)?)))
+        write.edit(name, |root, edit, steps| Ok(edit.remove(path.select(root, steps)?)))
     })?;
     reply.count(count as u64);
     Ok(())
@@ -183,9 +183,11 @@ fn clear<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     afford_arguments(args, &apply)?;
     let path = Target::last(args, 2, apply.edition())?.path;
     let count = Write::run(args, apply, |write| {
-        write.edit(args.at(1), |text, edit, steps| {
-            for value in path.select(text, steps)?.values() {
-                if let Some(cleared) = cleared(value).filter(|it| *it != value.text()) {
+        write.edit(args.at(1), |root, edit, steps| {
+            for value in path.select(root, steps)?.values() {
+                if let Some(cleared) =
+                    cleared(value).filter(|it| it.len() != value.size() || **it != *value.text())
+                {
                     edit.replace(value, cleared);
                 }
             }

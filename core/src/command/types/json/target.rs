@@ -19,11 +19,7 @@ impl<'a> Target<'a> {
     pub(super) const DEFAULT: &'static [u8] = b".";
 
     pub(super) fn parse(text: &'a [u8], edition: Edition) -> Result<Self, Stop<'a>> {
-        let rules = match edition {
-            Edition::Earlier => Rules::Earlier,
-            Edition::Current => Rules::Current,
-        };
-        Ok(Self { path: Path::parse_by(rules, text)?, text })
+        Ok(Self { path: Path::parse_by(rules_of(edition), text)?, text })
     }
 
     /// The optional path at a position. No argument may follow it.
@@ -47,5 +43,13 @@ impl<'a> Target<'a> {
     /// The error if it has no match of this kind.
     pub(super) fn lacks(&self, wanted: Kind) -> Stop<'a> {
         Stop::Document(Fault::NoMatch { path: self.text, wanted: Some(wanted) })
+    }
+}
+
+/// The rules of the paths and the steps of an edition.
+pub(super) fn rules_of(edition: Edition) -> Rules {
+    match edition {
+        Edition::Earlier => Rules::Earlier,
+        Edition::Current => Rules::Current,
     }
 }

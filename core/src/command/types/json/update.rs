@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use driftless_json::{Document, Edit, Kind, Number, Steps, Value, position};
+use driftless_json::{Document, Edit, Kind, Matches, Number, Steps, Value, position};
 
 use crate::command::budget::ELEMENT_BYTES;
 use crate::command::edition::Edition;
@@ -163,9 +163,9 @@ fn change_each<'a, 'new>(
     let mut outcomes = Outcomes::new(target, kind, reply);
     Write::run(args, apply, |write| {
         let most = write.unclaimed();
-        write.returned = write.edit(args.at(1), |text, edit, steps| {
+        write.returned = write.edit(args.at(1), |root, edit, steps| {
             let mut returned = 0;
-            for value in target.path.select(text, steps)?.values() {
+            for value in target.path.select(root, steps)?.values() {
                 let is_of_kind = value.kind() == kind;
                 let outcome =
                     if is_of_kind { change(value, edit, steps)? } else { Outcome::Skipped };
@@ -225,8 +225,8 @@ fn arrpop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
         let len = array.count(steps)?;
         let at = position(index, len).unwrap_or(0).min(len.saturating_sub(1));
         let element = array.child(at, steps)?;
-        edit.remove(element.into_iter().collect());
-        Ok(Outcome::Popped(element.map(|element| element.text().to_vec())))
+        edit.remove(Matches::within(array, element));
+        Ok(Outcome::Popped(element.map(|element| element.text().into_owned())))
     })
 }
 
@@ -268,7 +268,7 @@ fn toggle<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     afford_arguments(args, &apply)?;
     let target = Target::parse(args.at(2), apply.edition())?;
     change_each(args, apply, &target, Kind::Boolean, reply, |old, edit, _| {
-        let new = old.text() != text_of(true);
+        let new = !old.is_true();
         edit.replace(old, text_of(new));
         Ok(Outcome::Boolean(new))
     })

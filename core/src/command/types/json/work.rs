@@ -8,14 +8,15 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use driftless_json::{Document, Edit, Limit, Matches, Path, Steps, Value};
+use driftless_json::{Document, Edit, Limit, Matches, Path, Steps, Tree, Value};
 
 use crate::command::edition::Edition;
 use crate::command::run::{Apply, Done, Keys, Stop, View};
 use crate::command::spec::Spec;
 use crate::command::types::json::fault::NO_KEY;
+use crate::command::types::json::target::rules_of;
 use crate::resp::{Args, Reply};
-use crate::store::Type;
+use crate::store::{DocumentText, Hashing, Store, Type};
 
 /// The steps that take as long as an item of a read, and as one of a write. Items count towards
 /// the limit of a script, so these numbers are part of the format of the log.
@@ -49,9 +50,9 @@ struct Allowed<'a>(BTreeSet<&'a [u8]>);
 impl<'a> Allowed<'a> {
     /// A document counts once, however often the command names it. In the earlier edition, it
     /// counts each time.
-    fn add(&mut self, name: &'a [u8], text: &[u8], edition: Edition, steps: &mut Steps) {
+    fn add(&mut self, name: &'a [u8], size: usize, edition: Edition, steps: &mut Steps) {
         if edition == Edition::Earlier || self.0.insert(name) {
-            steps.allow(text.len());
+            steps.allow(size);
         }
     }
 }
@@ -72,7 +73,7 @@ impl<'a, 'v> Read<'a, 'v> {
         read: impl FnOnce(&mut Self, &mut Reply<'_>) -> Done<'a>,
     ) -> Done<'a> {
         let pause = (view.reading.steps as u64).saturating_mul(STEPS_OF_READ_ITEM);
-        let mut steps = Steps::new(pause);
+        let mut steps = Steps::new(pause).by(rules_of(view.edition));
         steps.allow(bytes_of(args));
         steps.take(bytes_of(args) * STEPS_OF_PARSED_BYTE)?;
         let start = reply.bytes_len();
@@ -80,11 +81,12 @@ impl<'a, 'v> Read<'a, 'v> {
         read(&mut this, reply).inspect_err(|_| reply.truncate(start))
     }
 
-    /// The text of a document.
-    pub(super) fn document(&mut self, name: &'a [u8]) -> Result<Option<&'v [u8]>, Stop<'static>> {
-        let text = self.view.look_module_text(name, Type::Json)?;
-        self.allowed.add(name, text.unwrap_or_default(), self.view.edition, &mut self.steps);
-        Ok(text)
+    /// The root of a document, by the time of the log. Counts a hit or a miss.
+    pub(super) fn document(&mut self, name: &'a [u8]) -> Result<Option<Value<'v>>, Stop<'static>> {
+        let text = self.view.look(name)?.map(|value| value.document()).transpose()?;
+        let root = text.map(DocumentText::root);
+        self.allowed.add(name, root.map_or(0, Value::size), self.view.edition, &mut self.steps);
+        Ok(root)
     }
 
     /// The matches of a path. `None` without the key.
@@ -93,8 +95,8 @@ impl<'a, 'v> Read<'a, 'v> {
         name: &'a [u8],
         path: &Path,
     ) -> Result<Option<Matches<'v>>, Stop<'static>> {
-        let Some(text) = self.document(name)? else { return Ok(None) };
-        Ok(Some(path.select(text, &mut self.steps)?))
+        let Some(root) = self.document(name)? else { return Ok(None) };
+        Ok(Some(path.select(root, &mut self.steps)?))
     }
 }
 
@@ -114,7 +116,7 @@ pub(super) struct Write<'a, 'k> {
     steps: Steps,
     allowed: Allowed<'a>,
     /// The new texts, by the names of their keys. `None` removes the key.
-    drafts: BTreeMap<&'a [u8], Option<Vec<u8>>>,
+    drafts: BTreeMap<&'a [u8], Option<Draft>>,
     /// The bytes by which the documents grow, and those of the arguments, which need no claim.
     grown: usize,
     free: usize,
@@ -131,7 +133,8 @@ impl<'a, 'k> Write<'a, 'k> {
     ) -> Result<R, Stop<'a>> {
         let keys = apply.keys()?;
         let items = keys.applying.steps.saturating_sub(keys.applying.visited.get());
-        let mut steps = Steps::new((items as u64).saturating_mul(STEPS_OF_WRITE_ITEM));
+        let pause = (items as u64).saturating_mul(STEPS_OF_WRITE_ITEM);
+        let mut steps = Steps::new(pause).by(rules_of(keys.spec.edition));
         let free = bytes_of(args);
         steps.allow(free);
         let (allowed, drafts) = <_>::default();
@@ -157,10 +160,10 @@ impl<'a, 'k> Write<'a, 'k> {
 
     /// Gives a key a whole document.
     pub(super) fn replace(&mut self, name: &'a [u8], document: Document) -> Done<'static> {
-        let old = text_of(name, &self.drafts, &self.keys)?.map_or(0, <[u8]>::len);
+        let old = text_of(name, &self.drafts, &self.keys)?.map_or(0, |old| old.root().size());
         let text = document.into_text();
         self.grown = self.growth_with(old, text.len())?;
-        self.drafts.insert(name, Some(text));
+        self.drafts.insert(name, Some(Draft::of(text, self.keys.store)));
         Ok(())
     }
 
@@ -173,15 +176,20 @@ impl<'a, 'k> Write<'a, 'k> {
     pub(super) fn edit<'new, R>(
         &mut self,
         name: &'a [u8],
-        edit: impl FnOnce(&[u8], &mut Edit<'new>, &mut Steps) -> Result<R, Stop<'a>>,
+        edit: impl FnOnce(Value<'_>, &mut Edit<'new>, &mut Steps) -> Result<R, Stop<'a>>,
     ) -> Result<R, Stop<'a>> {
         let old = text_of(name, &self.drafts, &self.keys)?.ok_or(NO_KEY)?;
-        self.allowed.add(name, old, self.keys.spec.edition, &mut self.steps);
+        let root = old.root();
+        self.allowed.add(name, root.size(), self.keys.spec.edition, &mut self.steps);
         let mut changes = Edit::default();
-        let result = edit(old, &mut changes, &mut self.steps)?;
+        let result = edit(root, &mut changes, &mut self.steps)?;
         if changes.count() > 0 {
-            self.grown = self.growth_with(old.len(), changes.result_len(old))?;
-            let new = changes.apply(old, &mut self.steps)?;
+            self.grown = self.growth_with(root.size(), changes.result_len(root.size()))?;
+            let steps = &mut self.steps;
+            let new = match old {
+                DocumentText::Small(old) => Draft::of(changes.apply(old, steps)?, self.keys.store),
+                DocumentText::Large(old) => Draft::Large(changes.apply_to_tree(old, steps)?),
+            };
             self.drafts.insert(name, Some(new));
         }
         Ok(result)
@@ -201,30 +209,76 @@ impl<'a, 'k> Write<'a, 'k> {
         self.keys.budget.claim(self.grown.saturating_sub(self.free))?;
         self.keys.budget.set_stores(false);
         self.keys.budget.claim(self.returned)?;
-        for (name, text) in self.drafts {
-            match text {
-                Some(text) => self.keys.set_module_text(name, Type::Json, &text),
-                None => self.keys.remove_module_text(name, Type::Json),
+        for (name, draft) in self.drafts {
+            match draft {
+                Some(draft) => self.keys.set_document(name, draft.text()),
+                None => self.keys.remove_document(name),
             }
         }
         Ok(())
     }
 }
 
+/// The new text of a document, in the form that its key will have.
+enum Draft {
+    Small(Vec<u8>),
+    Large(Tree),
+}
+
+impl Draft {
+    fn of(text: Vec<u8>, store: &Store) -> Self {
+        store.cut_document(&text).map_or(Self::Small(text), Self::Large)
+    }
+
+    fn text(&self) -> DocumentText<'_> {
+        match self {
+            Self::Small(text) => DocumentText::Small(text),
+            Self::Large(tree) => DocumentText::Large(tree),
+        }
+    }
+}
+
+impl Keys<'_> {
+    /// Gives a key this text, and leaves the event of the command. The key keeps its deadline.
+    fn set_document(&mut self, name: &[u8], text: DocumentText<'_>) {
+        assert!(self.notes.is_none(), "eventual keyspaces refuse documents");
+        let key = self.key(name);
+        let version = self.applying.version;
+        let deadline = self.get(name).and_then(|value| value.expires_at);
+        if self.store.has_event_setting() {
+            self.note_creation(key, false);
+            self.store.note_event(Type::Json.into(), self.spec.event, key, version);
+        }
+        let hashing = match self.spec.edition {
+            Edition::Earlier => Hashing::Whole,
+            Edition::Current => Hashing::Pieces,
+        };
+        self.store.set_document(key, (text, hashing), deadline, version);
+    }
+
+    /// Removes a key that has a document, and leaves the event of the command.
+    fn remove_document(&mut self, name: &[u8]) {
+        let key = self.key(name);
+        let version = self.applying.version;
+        self.store.note_event(Type::Json.into(), self.spec.event, key, version);
+        self.store.remove(key, version);
+    }
+}
+
 /// The text of a document, with the earlier changes of the same write.
 fn text_of<'t>(
     name: &[u8],
-    drafts: &'t BTreeMap<&[u8], Option<Vec<u8>>>,
+    drafts: &'t BTreeMap<&[u8], Option<Draft>>,
     keys: &'t Keys<'_>,
-) -> Result<Option<&'t [u8]>, Stop<'static>> {
+) -> Result<Option<DocumentText<'t>>, Stop<'static>> {
     match drafts.get(name) {
-        Some(draft) => Ok(draft.as_deref()),
-        None => Ok(keys.module_text(name, Type::Json)?),
+        Some(draft) => Ok(draft.as_ref().map(Draft::text)),
+        None => Ok(keys.get(name).map(|value| value.document()).transpose()?),
     }
 }
 
 /// The bytes of a string, without its quotes and escapes.
 pub(super) fn string_len(string: Value<'_>, steps: &mut Steps) -> Result<usize, Limit> {
-    steps.take(string.text().len())?;
+    steps.take(string.size())?;
     Ok(string.string().map_or(0, |bytes| bytes.len()))
 }
