@@ -85,7 +85,8 @@ impl<'a> Search<'a, '_> {
             let held = self.found.len() + self.kept;
             return if held > MATCHES_MAX { Err(Limit::Matches) } else { Ok(()) };
         };
-        match (&segment.selector, value.kind()) {
+        let kind @ (Kind::Array | Kind::Object) = value.kind() else { return Ok(()) };
+        match (&segment.selector, kind) {
             (Selector::Names(names), Kind::Object) => self.names(names, rest, value)?,
             (Selector::Indexes(indexes), Kind::Array) => self.indexes(indexes, rest, value)?,
             (&Selector::Slice { start, end, step }, Kind::Array) => {

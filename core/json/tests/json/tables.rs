@@ -129,7 +129,7 @@ fn a_child_of_a_large_value_has_fixed_steps_however_large_that_is() {
             "$.k0.n -> 7 in 129
             $.k900.n -> 7 in 1125
             $.other -> in 1056
-            $.v[900][1] -> 7 in 2201
+            $.v[900][1] -> 7 in 2217
             $.v[-1] -> 8 in 3170",
             |path| {
                 let (matches, steps) = select(path, &text).unwrap();

@@ -107,8 +107,9 @@ impl Write {
             (4, Kind::Array) => edit.insert(old, child, &self.elements)?,
             (5, Kind::Array) => edit.keep(old, first.min(second)..first.max(second), steps)?,
             (6, Kind::Array | Kind::Object) => _ = edit.remove(Matches::within(old, child)),
-            (7, Kind::String) => edit.append(old, &self.suffix),
-            (7, Kind::Number) => edit.replace(old, b"123456"),
+            (3, Kind::Object) => child.map_or(Ok(()), |child| edit.set(child, &self.new))?,
+            (_, Kind::String) => edit.append(old, &self.suffix),
+            (_, Kind::Number) => edit.replace(old, b"123456"),
             _ => {}
         }
         Ok(())
@@ -280,4 +281,24 @@ fn memory_follows_the_text_however_a_list_has_grown_or_shrunk() {
         }
         assert!(tree.memory() < tree.root().size() * 2, "{}", tree.memory());
     }
+}
+
+/// A document of 63 MB can have about this many runs at each level.
+#[test]
+fn the_deepest_tree_needs_a_small_part_of_a_stack() {
+    let levels = 127;
+    let text = format!("[{}", "0,".repeat(1_000)).repeat(levels) + "0" + &"]".repeat(levels);
+    let path = Path::parse(format!("${}", "[-1]".repeat(levels)).as_bytes()).unwrap();
+    let write = || {
+        let steps = &mut Steps::new(u64::MAX);
+        let tree = Tree::new(text.as_bytes(), Cutting { run_bytes: 1, seed: 1 });
+        let mut edit = Edit::default();
+        edit.replace(path.select(tree.root(), steps).unwrap().first().unwrap(), b"1");
+        edit.apply_to_tree(&tree, steps).unwrap().root().text().into_owned()
+    };
+    let result = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().stack_size(768 << 10);
+        thread.spawn_scoped(scope, write).unwrap().join().unwrap()
+    });
+    assert!(result == text.replace("0]", "1]").as_bytes());
 }

@@ -220,17 +220,22 @@ fn items_of_last(leader: &mut Leader, steps: usize) -> Option<usize> {
 }
 
 #[test]
-fn a_write_counts_the_whole_document() {
+fn a_write_counts_its_path_except_in_the_earlier_edition() {
     let lines =
         ["JSON.SET d $[0].id 1", "JSON.NUMINCRBY d $..id 1", "JSON.MERGE d $[*] {\"id\":1}"];
-    let items = [1_000, 10_000].map(|rows| {
-        lines.map(|line| {
-            let mut leader = with_rows(rows);
-            leader.line(line);
-            items_of_last(&mut leader, usize::MAX).expect("it has all the time")
-        })
-    });
-    assert_eq!(items, [[7, 393, 252], [64, 3921, 2515]]);
+    for (level, expected) in [
+        (Level::RELEASE_0_7, [[7, 393, 252], [64, 3921, 2515]]),
+        (Level::RELEASE_0_8, [[1, 396, 277], [1, 3960, 2769]]),
+    ] {
+        let items = [1_000, 10_000].map(|rows| {
+            lines.map(|line| {
+                let mut leader = Leader { level, ..with_rows(rows) };
+                leader.line(line);
+                items_of_last(&mut leader, usize::MAX).expect("it has all the time")
+            })
+        });
+        assert_eq!(items, expected);
+    }
 }
 
 #[test]
@@ -254,8 +259,9 @@ fn a_costly_path_leaves_the_turn_also_in_a_transaction() {
 #[test]
 fn a_document_adds_to_the_limit_once_except_in_the_earlier_edition() {
     let text = format!(r#"["{}",0]"#, "x".repeat(1 << 20));
-    let write = format!("JSON.MSET{}", " d $[1] 1".repeat(200));
-    let read = format!("JSON.MGET{} [1]", " d".repeat(200));
+    // The filter reads the long string.
+    let write = format!("JSON.MSET{}", r#" d $[?(@>"y"||@>=0)] 1"#.repeat(200));
+    let read = format!(r#"JSON.MGET{} .[?(@>"y"||@>=0)]"#, " d".repeat(200));
     let too_long = "-ERR the path visits the document too many times";
     let all = format!("*200{}", " $1 1".repeat(200));
     for (level, expected) in [

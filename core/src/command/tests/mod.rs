@@ -16,6 +16,7 @@ mod hashes;
 mod hyperloglog;
 mod integer_sets;
 mod json;
+mod large_documents;
 mod lists;
 mod model;
 mod operations;
