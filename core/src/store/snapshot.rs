@@ -6,7 +6,7 @@
 //! | bytes | content |
 //! |---|---|
 //! | 1 | keyspace, below 17 |
-//! | 1 | bit 0: a deadline follows the version; bit 1: the entry is large; bit 2: its value is in trees, or is a sparse string; above: the kind of the value |
+//! | 1 | bit 0: a deadline follows the version; bit 1: the entry is large; bit 2: its value is in trees, or is a sparse string; bits 3 to 5: the kind of the value; bit 6: the digest covers the document by its pieces |
 //! | 8 | version |
 //! | 6 | deadline in milliseconds since the Unix epoch, if bit 0 is set |
 //! | 4 + n | length of the key, key |
