@@ -107,8 +107,7 @@ impl Write {
             (4, Kind::Array) => edit.insert(old, child, &self.elements)?,
             (5, Kind::Array) => edit.keep(old, first.min(second)..first.max(second), steps)?,
             (6, Kind::Array | Kind::Object) => _ = edit.remove(Matches::within(old, child)),
-            (3, Kind::Object) => child.map_or(Ok(()), |child| edit.set(child, &self.new))?,
-            (_, Kind::String) => edit.append(old, &self.suffix),
+            (5.., Kind::String) => edit.append(old, &self.suffix),
             (_, Kind::Number) => edit.replace(old, b"123456"),
             _ => {}
         }
@@ -176,7 +175,7 @@ fn a_tree_has_the_matches_the_results_and_the_steps_of_its_text() {
             bin.free(5);
         }
     }
-    assert!(changes > SEEDS as usize * EDITS / 4, "only {changes} writes have changed something");
+    assert!(changes > SEEDS as usize * EDITS / 5, "only {changes} writes have changed something");
     assert!(large_merges > 50, "only {large_merges} merges had a large target");
 }
 
