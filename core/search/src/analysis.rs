@@ -14,7 +14,7 @@ use crate::globe::Point;
 use crate::index::Document;
 use crate::limits::{INDEXED_BYTES_MAX, SORTED_BYTES_MAX, VALUES_MAX};
 use crate::text;
-use crate::vector::Shape;
+use crate::vector::{Shape, Vector};
 use crate::words::parse_number;
 
 /// The steps for taking a value from a document, beside one for each byte.
@@ -37,8 +37,7 @@ pub(crate) struct Analysis {
     pub(crate) searchable: Vec<Vec<Searchable>>,
     /// Also those of fields with NOINDEX.
     pub(crate) numbers: Vec<(FieldId, f64)>,
-    /// In their stored form.
-    pub(crate) vectors: Vec<(FieldId, Vec<u8>)>,
+    pub(crate) vectors: Vec<(FieldId, Vector)>,
     /// What each text or tag with SORTABLE sorts by.
     pub(crate) sort_texts: Vec<(FieldId, Vec<u8>)>,
     pub(crate) indexed_bytes: usize,
@@ -239,7 +238,7 @@ pub(crate) fn sort_text<'a>(field: &Field, values: &[Raw<'a>]) -> Option<Cow<'a,
     })
 }
 
-fn read_vector(shape: &Shape, values: &[Raw<'_>]) -> Result<Vec<u8>, Error> {
+fn read_vector(shape: &Shape, values: &[Raw<'_>]) -> Result<Vector, Error> {
     if let [Raw::Bytes(blob)] = values {
         return shape.read_blob(blob);
     }

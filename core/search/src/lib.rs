@@ -15,6 +15,7 @@ pub mod limits;
 mod query;
 mod ranking;
 mod request;
+mod sketch;
 mod stem;
 mod text;
 mod vector;

@@ -95,6 +95,7 @@ impl Statistics {
 
     /// How much a weighted `frequency` counts in a document of `length` words.
     #[expect(clippy::cast_precision_loss, reason = "no count reaches 2^53")]
+    #[inline]
     pub(crate) fn relevance(&self, frequency: f64, length: u32) -> f64 {
         let mean = self.words.max(1) as f64 / self.documents.max(1) as f64;
         let damping = SATURATION * (1.0 - LENGTH_EFFECT + LENGTH_EFFECT * f64::from(length) / mean);

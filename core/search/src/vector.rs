@@ -6,7 +6,9 @@
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
-use core::ops::{Add, Mul, Sub};
+use core::ops::{Add, Mul, Range, Sub};
+
+use fearless_simd::{Level, dispatch};
 
 use crate::error::{Error, invalid, unsupported};
 use crate::limits::{DIMENSIONS_MAX, LISTED_MAX};
@@ -27,10 +29,33 @@ pub struct Shape {
     /// `EF_CONSTRUCTION` of HNSW, which has none either.
     pub candidates: u64,
     element: Element,
-    metric: Metric,
+    pub(crate) metric: Metric,
 }
 
-/// The type of the elements in hashes and queries. An index holds all but `Float64` as `Float32`.
+/// A vector of a document or a query.
+#[derive(Debug)]
+pub(crate) struct Vector {
+    /// Its stored form: floats in the precision of distances, divided by `divisor`.
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) divisor: Divisor,
+}
+
+/// What scales a vector to length 1 for `COSINE`, and else 1. The product of its two parts may lie
+/// beyond the range of floats.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Divisor {
+    power: f64,
+    rest: f64,
+}
+
+/// The room in which a stored form is made again.
+#[derive(Debug, Default)]
+pub(crate) struct Scratch {
+    numbers: Vec<f64>,
+    bytes: Vec<u8>,
+}
+
+/// The type of the elements in hashes and queries. Distances take all but `Float64` as `Float32`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Element {
     Float32,
@@ -42,7 +67,7 @@ enum Element {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Metric {
+pub(crate) enum Metric {
     /// The square of the Euclidean distance.
     L2,
     /// 1 less the dot product.
@@ -110,24 +135,25 @@ impl Shape {
         Ok(Self { dimensions, is_hnsw, links, candidates, element, metric })
     }
 
-    /// The bytes of a vector in an index.
+    /// The bytes of a vector in its stored form.
     pub(crate) fn stored_bytes(&self) -> usize {
         self.dimensions * if self.is_double() { size_of::<f64>() } else { size_of::<f32>() }
     }
 
-    /// The stored form of a vector in a hash or a query.
-    pub(crate) fn read_blob(&self, blob: &[u8]) -> Result<Vec<u8>, Error> {
+    /// Reads the vector of a hash or a query.
+    pub(crate) fn read_blob(&self, blob: &[u8]) -> Result<Vector, Error> {
         let expected = self.dimensions * self.element.bytes();
         if blob.len() != expected {
             let len = blob.len();
             return Err(invalid!("the vector has {len} bytes, but the field expects {expected}"));
         }
-        let elements = blob.chunks_exact(self.element.bytes());
-        self.read_numbers(&elements.map(|bytes| self.element.decode(bytes)).collect::<Vec<_>>())
+        let mut numbers = Vec::new();
+        self.element.decode(blob, &mut numbers);
+        self.read_numbers(&numbers)
     }
 
-    /// The stored form of a vector with these elements.
-    pub(crate) fn read_numbers(&self, numbers: &[f64]) -> Result<Vec<u8>, Error> {
+    /// The vector with these elements.
+    pub(crate) fn read_numbers(&self, numbers: &[f64]) -> Result<Vector, Error> {
         let expected = self.dimensions;
         if numbers.len() != expected {
             return Err(invalid!("the vector does not have {expected} elements"));
@@ -135,13 +161,52 @@ impl Shape {
         if numbers.iter().any(|number| !self.round(*number).is_finite()) {
             return Err(invalid!("the vector has an element that is infinite or not a number"));
         }
-        let unit = (self.metric == Metric::Cosine).then(|| with_length_one(numbers));
-        let scaled = unit.as_deref().unwrap_or(numbers).iter().copied();
-        Ok(if self.is_double() {
-            scaled.flat_map(f64::to_le_bytes).collect()
+        let is_scaled = self.metric == Metric::Cosine;
+        let divisor = if is_scaled { Divisor::of(numbers) } else { Divisor::ONE };
+        let mut bytes = Vec::new();
+        self.store(numbers, divisor, &mut bytes);
+        Ok(Vector { bytes, divisor })
+    }
+
+    /// The stored form of a blob, for which [`Shape::read_blob`] has found this divisor.
+    pub(crate) fn restore<'a>(
+        &self,
+        blob: &'a [u8],
+        divisor: Divisor,
+        scratch: &'a mut Scratch,
+    ) -> &'a [u8] {
+        if divisor == Divisor::ONE && blob.len() == self.stored_bytes() {
+            return blob;
+        }
+        dispatch!(Level::new(), _ => {
+            self.element.decode(blob, &mut scratch.numbers);
+            self.store(&scratch.numbers, divisor, &mut scratch.bytes);
+        });
+        &scratch.bytes
+    }
+
+    /// The elements of a vector in its stored form.
+    pub(crate) fn numbers(&self, vector: &Vector) -> Vec<f64> {
+        let mut numbers = Vec::new();
+        let element = if self.is_double() { Element::Float64 } else { Element::Float32 };
+        element.decode(&vector.bytes, &mut numbers);
+        numbers
+    }
+
+    /// The most that rounding adds to a distance, as a part of the size of its terms. A term passes
+    /// one of the [`SUMS`], then their sum, and then that of the elements that are left over.
+    pub(crate) fn rounding(&self) -> f64 {
+        let operations = self.dimensions / SUMS + 2 * SUMS + 8;
+        f64::from(operations as u32) * f64::from(f32::EPSILON)
+    }
+
+    /// The sizes at which the sums of a distance neither lose their precision nor overflow.
+    pub(crate) fn sizes(&self) -> Range<f64> {
+        if self.is_double() {
+            f64::MIN_POSITIVE..f64::MAX / 4.0
         } else {
-            scaled.flat_map(|number| (number as f32).to_le_bytes()).collect()
-        })
+            f64::from(f32::MIN_POSITIVE)..f64::from(f32::MAX / 4.0)
+        }
     }
 
     /// The distance between two vectors in their stored form.
@@ -169,6 +234,22 @@ impl Shape {
         if self.is_double() { distance.to_string() } else { (distance as f32).to_string() }
     }
 
+    /// Replaces `bytes` by the stored form of some elements.
+    #[inline(always)]
+    fn store(&self, numbers: &[f64], divisor: Divisor, bytes: &mut Vec<u8>) {
+        let Divisor { power, rest } = divisor;
+        bytes.resize(self.stored_bytes(), 0);
+        if self.is_double() {
+            convert(numbers, bytes.as_chunks_mut().0, |it| (it / power / rest).to_le_bytes());
+        } else if divisor == Divisor::ONE {
+            convert(numbers, bytes.as_chunks_mut().0, |it| (it as f32).to_le_bytes());
+        } else {
+            // The length of single floats does not overflow, so one division is enough.
+            let length = power * rest;
+            convert(numbers, bytes.as_chunks_mut().0, |it| ((it / length) as f32).to_le_bytes());
+        }
+    }
+
     fn is_double(&self) -> bool {
         self.element == Element::Float64
     }
@@ -184,40 +265,65 @@ impl Element {
         }
     }
 
-    /// Reads one element, lowest byte first.
-    fn decode(self, bytes: &[u8]) -> f64 {
-        const WHOLE: &str = "the bytes are one element";
+    /// Replaces `numbers` by the elements of a blob. Each has its lowest byte first.
+    #[inline(always)]
+    fn decode(self, blob: &[u8], numbers: &mut Vec<f64>) {
+        numbers.resize(blob.len() / self.bytes(), 0.0);
+        let pairs = blob.as_chunks::<2>().0;
         match self {
-            Self::Float64 => f64::from_le_bytes(bytes.try_into().expect(WHOLE)),
-            Self::Float32 => f32::from_le_bytes(bytes.try_into().expect(WHOLE)).into(),
-            Self::Float16 => decode_half(u16::from_le_bytes(bytes.try_into().expect(WHOLE))),
-            Self::BFloat16 => f32::from_le_bytes([0, 0, bytes[0], bytes[1]]).into(),
-            Self::Int8 => bytes[0].cast_signed().into(),
-            Self::UInt8 => bytes[0].into(),
+            Self::Float64 => convert(blob.as_chunks().0, numbers, f64::from_le_bytes),
+            Self::Float32 => {
+                convert(blob.as_chunks().0, numbers, |it| f32::from_le_bytes(it).into())
+            }
+            Self::Float16 => {
+                convert(pairs, numbers, |it| decode_half(u16::from_le_bytes(it)).into())
+            }
+            Self::BFloat16 => {
+                convert(pairs, numbers, |[a, b]| f32::from_le_bytes([0, 0, a, b]).into())
+            }
+            Self::Int8 => convert(blob, numbers, |it| it.cast_signed().into()),
+            Self::UInt8 => convert(blob, numbers, f64::from),
         }
     }
 }
 
-/// A vector in the same direction. One without a length stays as it is.
-fn with_length_one(numbers: &[f64]) -> Vec<f64> {
-    let largest = numbers.iter().map(|number| number.abs()).fold(0.0, f64::max);
-    if largest == 0.0 {
-        return numbers.to_vec();
+impl Divisor {
+    const ONE: Self = Self { power: 1.0, rest: 1.0 };
+
+    /// The length of a vector. One without a length stays as it is.
+    fn of(numbers: &[f64]) -> Self {
+        let largest = largest(numbers);
+        if largest == 0.0 {
+            return Self::ONE;
+        }
+        // Division by a power of two is exact, and keeps the squares within the range of floats.
+        let power = libm::ldexp(1.0, libm::ilogb(largest));
+        let scaled = numbers.iter().map(|number| number / power);
+        Self { power, rest: libm::sqrt(scaled.map(|number| number * number).sum()) }
     }
-    // Division by a power of two is exact, and keeps the squares within the range of floats.
-    let power = libm::ldexp(1.0, libm::ilogb(largest));
-    let scaled = numbers.iter().map(|number| number / power);
-    let length = libm::sqrt(scaled.clone().map(|number| number * number).sum());
-    scaled.map(|number| number / length).collect()
+}
+
+/// The largest of some finite numbers, without its sign.
+pub(crate) fn largest(numbers: &[f64]) -> f64 {
+    // Such floats sort as their bits do, which compare faster.
+    f64::from_bits(numbers.iter().map(|number| number.abs().to_bits()).fold(0, u64::max))
+}
+
+#[inline(always)]
+fn convert<A: Copy, B>(from: &[A], to: &mut [B], each: impl Fn(A) -> B) {
+    for (from, to) in from.iter().zip(to) {
+        *to = each(*from);
+    }
 }
 
 /// A float of IEEE 754 with a sign, 5 bits of exponent and 10 of fraction.
-fn decode_half(bits: u16) -> f64 {
-    let fraction = f64::from(bits & 0x3FF);
-    let size = match i32::from(bits >> 10 & 0x1F) {
-        0 => libm::ldexp(fraction, -24),
-        31 => f64::INFINITY,
-        exponent => libm::ldexp(1024.0 + fraction, exponent - 25),
+#[inline(always)]
+fn decode_half(bits: u16) -> f32 {
+    let size = match bits >> 10 & 0x1F {
+        0 => f32::from(bits & 0x3FF) / 16_777_216.0,
+        31 => f32::INFINITY,
+        // A single float has 13 more bits of fraction, and its exponent counts from 127, not 15.
+        _ => f32::from_bits((u32::from(bits & 0x7FFF) << 13) + ((127 - 15) << 23)),
     };
     if bits >> 15 == 1 { -size } else { size }
 }

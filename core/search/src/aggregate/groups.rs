@@ -92,6 +92,11 @@ impl<'a> Groups<'a> {
         self.grouping.reducers.iter().all(|reducer| matches!(reducer, Reducer::Count))
     }
 
+    pub(super) fn needs_origins(&self) -> bool {
+        let mut reducers = self.grouping.reducers.iter();
+        reducers.any(|reducer| matches!(reducer, Reducer::First(..) | Reducer::Sample(..)))
+    }
+
     /// Adds some equal rows without lists, if it only counts.
     pub(super) fn count(
         &mut self,

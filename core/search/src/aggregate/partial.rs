@@ -66,6 +66,11 @@ impl<'a> Collector<'a> {
         self.stages.is_empty() && self.groups.as_ref().is_some_and(Groups::only_counts)
     }
 
+    /// Whether its result depends on where each row comes from.
+    pub(crate) fn needs_origins(&self) -> bool {
+        self.groups.as_ref().is_none_or(Groups::needs_origins)
+    }
+
     /// Adds some equal rows without lists.
     pub(crate) fn count(
         &mut self,

@@ -60,16 +60,17 @@ impl<D: Document> Entry<D> {
 
     /// The values that it keeps for a field. They sort as their bytes do.
     pub(super) fn kept(&self, wanted: FieldId) -> impl Iterator<Item = &[u8]> {
+        self.all_kept().filter(move |(field, _)| *field == wanted).map(|(_, bytes)| bytes)
+    }
+
+    /// Those of all fields.
+    pub(super) fn all_kept(&self) -> impl Iterator<Item = (FieldId, &[u8])> {
         let mut rest = &self.kept[..];
         core::iter::from_fn(move || {
-            loop {
-                let (&[field, low, high], later) = rest.split_first_chunk()?;
-                let bytes;
-                (bytes, rest) = later.split_at(u16::from_le_bytes([low, high]).into());
-                if field == wanted {
-                    return Some(bytes);
-                }
-            }
+            let (&[field, low, high], later) = rest.split_first_chunk()?;
+            let bytes;
+            (bytes, rest) = later.split_at(u16::from_le_bytes([low, high]).into());
+            Some((field, bytes))
         })
     }
 

@@ -3,22 +3,27 @@
 //! An entry keeps the document that it was made from. So an update finds the old records by reading
 //! that document again, and a clone of the index answers a whole query by itself.
 //!
-//! * `record`: the layout of the sorted records. `paged` and `vectors`: the other storage.
+//! * `record`: the layout of the sorted records. `paged`, `columns`, `vectors`: the other storage.
 //! * `update`: the change of one document. `gathering`: the records of its values.
 //! * `reader`: one query at one moment. `matching`, `best` and `contents`: its three parts.
+//! * `postings`: the documents with a word or a phrase. `nearest` and `sieve`: those near a vector.
 //! * `rows`: its matches as the rows of an aggregation.
 //! * `size`: the statistics of FT.INFO.
 
 mod best;
+mod columns;
 mod contents;
 mod entry;
 mod gathering;
 mod matching;
+mod nearest;
 mod paged;
+mod postings;
 mod reader;
 mod record;
 mod rows;
 mod sets;
+mod sieve;
 mod size;
 mod update;
 mod vectors;
@@ -37,6 +42,7 @@ pub use size::{FieldFailures, Size};
 
 use crate::definition::Definition;
 use crate::field::FieldId;
+use columns::Columns;
 use entry::Entry;
 use paged::Paged;
 use update::Update;
@@ -47,8 +53,10 @@ type Id = u32;
 
 /// The steps for finding, adding or removing a record.
 const SEEK_STEPS: usize = 1_024;
-/// The steps for passing a record or an entry.
+/// The steps for visiting an entry, or any other small task for one document.
 const VISIT_STEPS: usize = 32;
+/// The steps for passing a record or a cell, which lie side by side.
+const PASS_STEPS: usize = 6;
 
 /// A sorted set of byte strings. A clone should share its memory.
 pub trait Records: Clone {
@@ -90,6 +98,7 @@ pub struct Index<R, D> {
     definition: Arc<Definition>,
     records: R,
     entries: Paged<Option<Arc<Entry<D>>>>,
+    columns: Columns,
     /// One for each vector field.
     vectors: Vec<(FieldId, Vectors)>,
     /// Of all entries, also those that have expired.
@@ -107,6 +116,7 @@ impl<R: Clone, D> Clone for Index<R, D> {
             definition: Arc::clone(&self.definition),
             records: self.records.clone(),
             entries: self.entries.clone(),
+            columns: self.columns.clone(),
             vectors: self.vectors.clone(),
             update: None,
             ..*self
@@ -118,10 +128,11 @@ impl<R: Records, D: Document> Index<R, D> {
     /// An index without documents. The `records` are empty.
     pub fn new(definition: Arc<Definition>, records: R) -> Self {
         let of_field = |(id, field): (_, &crate::Field)| {
-            Some((id, Vectors::new(field.shape()?.stored_bytes())))
+            Some((id, Vectors::new(field.shape()?, definition.is_on_json)))
         };
         Self {
             vectors: definition.each_field().filter_map(of_field).collect(),
+            columns: Columns::new(&definition),
             definition,
             records,
             entries: Paged::default(),
@@ -146,7 +157,7 @@ impl<R: Records, D: Document> Index<R, D> {
     pub fn memory(&self) -> usize {
         let vectors: usize = self.vectors.iter().map(|(_, vectors)| vectors.memory()).sum();
         let update = self.update.as_deref().map_or(0, Update::memory);
-        self.records.memory() + self.entries.memory() + self.entry_bytes + vectors + update
+        self.records.memory() + self.document_memory() + vectors + update
     }
 
     /// All that it holds, without the numbers of documents. Two indexes of the same documents have
@@ -155,14 +166,23 @@ impl<R: Records, D: Document> Index<R, D> {
         let key_of = |id| self.entry(id).key.escape_ascii();
         let records = self.records.walk(0..self.records.rank(&record::UNUSED));
         let mut lines: Vec<String> = records.map(|it| record::describe(it, key_of)).collect();
-        lines.extend(self.entries.iter().flatten().map(|entry| entry.describe()));
+        for (id, entry) in (0..).zip(self.entries.iter()) {
+            let line =
+                |it: &Entry<D>| alloc::format!("{} {}", it.describe(), self.columns.describe(id));
+            lines.extend(entry.as_deref().map(line));
+        }
         for (field, vectors) in &self.vectors {
-            let line = |(id, vector)| alloc::format!("{}: {field} {vector:?}", key_of(id));
-            lines.extend(vectors.iter().map(line));
+            let line = |(id, vector)| alloc::format!("{}: {field} {vector}", key_of(id));
+            lines.extend(vectors.describe().map(line));
         }
         lines.push(alloc::format!("{:?}", self.counts));
         lines.sort_unstable();
         lines
+    }
+
+    /// The bytes of the entries and the columns.
+    fn document_memory(&self) -> usize {
+        self.entries.memory() + self.entry_bytes + self.columns.memory()
     }
 
     fn find(&self, key: &[u8]) -> Option<Id> {
@@ -186,8 +206,14 @@ impl<R: Records, D: Document> Index<R, D> {
 
     /// The first record that begins with some bytes.
     fn first_with(&self, prefix: &[u8]) -> Option<&[u8]> {
+        self.find_first(prefix).map(|(_, record)| record)
+    }
+
+    /// The same with its rank.
+    fn find_first(&self, prefix: &[u8]) -> Option<(usize, &[u8])> {
         let rank = self.records.rank(prefix);
-        self.records.walk(rank..rank + 1).next().filter(|record| record.starts_with(prefix))
+        let record = self.records.walk(rank..rank + 1).next()?;
+        record.starts_with(prefix).then_some((rank, record))
     }
 
     /// The ranks of all records that begin with some bytes.

@@ -19,8 +19,25 @@ impl<T: Clone + Default> Paged<T> {
         self.pages.last().map_or(0, |last| (self.pages.len() - 1) * PAGE + last.len())
     }
 
+    #[inline]
     pub(super) fn get(&self, at: Id) -> Option<&T> {
         self.pages.get(at as usize / PAGE)?.get(at as usize % PAGE)
+    }
+
+    /// An element that has been set.
+    #[inline]
+    pub(super) fn at(&self, at: Id) -> &T {
+        self.get(at).expect("it has been set")
+    }
+
+    /// Sets an element. If it has that value already, its page stays shared.
+    pub(super) fn set(&mut self, at: Id, new: T)
+    where
+        T: PartialEq,
+    {
+        if self.get(at) != Some(&new) {
+            self.replace(at, new);
+        }
     }
 
     /// Sets an element, and returns the old one. The array grows as far as necessary.

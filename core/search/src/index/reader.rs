@@ -5,9 +5,12 @@ use alloc::vec::Vec;
 use driftless_json::Steps;
 
 use crate::error::{Error, invalid};
+use crate::field::FieldId;
 use crate::index::entry::Entry;
+use crate::index::postings::Remembered;
 use crate::index::{Document, Id, Index, Records, SEEK_STEPS, VISIT_STEPS, record};
 use crate::limits::STEPS_MAX;
+use crate::vector::Scratch;
 
 /// The time of a query.
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +70,8 @@ pub struct Reader<'a, R, D> {
     pub(super) expired: Vec<Id>,
     pub(super) counts: Counts,
     pub(super) steps: &'a mut Steps,
+    pub(super) remembered: Remembered,
+    pub(super) scratch: Scratch,
 }
 
 impl<R: Records, D: Document> Index<R, D> {
@@ -76,7 +81,14 @@ impl<R: Records, D: Document> Index<R, D> {
         moment: Moment,
         steps: &'a mut Steps,
     ) -> Result<Reader<'a, R, D>, Error> {
-        let mut reader = Reader { index: self, expired: Vec::new(), counts: self.counts, steps };
+        let mut reader = Reader {
+            index: self,
+            expired: Vec::new(),
+            counts: self.counts,
+            steps,
+            remembered: Remembered::default(),
+            scratch: Scratch::default(),
+        };
         let first = self.records.rank(&[record::DEADLINE]);
         let end = self.records.rank(&record::after(&record::deadline(moment.clock)));
         reader.spend((end - first) * 2 * VISIT_STEPS)?;
@@ -140,6 +152,19 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         self.spend((end - first).min(count.saturating_add(self.expired.len())) * VISIT_STEPS)?;
         let ids = records.walk(first..end).map(record::id_at_end);
         Ok(ids.filter(|id| self.sees(*id)).take(count).collect())
+    }
+
+    /// The first value that the entry of a document keeps for a field.
+    #[inline]
+    pub(super) fn first_kept(&mut self, field: FieldId, id: Id) -> Result<Option<&'a [u8]>, Error> {
+        let index = self.index;
+        let cell = index.columns.of(field).expect("its values are kept").at(id);
+        if !cell.is_cut() {
+            return Ok(cell.value());
+        }
+        let entry = index.entry(id);
+        self.spend(4 * VISIT_STEPS + entry.kept_bytes() / 8)?;
+        Ok(entry.kept(field).next())
     }
 
     pub(super) fn sees(&self, id: Id) -> bool {

@@ -37,6 +37,7 @@ const ID_BYTES: usize = size_of::<Id>();
 
 /// The bits of a number, such that they sort as numbers do. Both zeros are the same. Even those of
 /// infinite numbers have a neighbour on each side.
+#[inline]
 pub(crate) fn ordered(number: f64) -> u64 {
     let bits = (number + 0.0).to_bits();
     if bits >> 63 == 1 { !bits } else { bits | 1 << 63 }
@@ -110,6 +111,7 @@ pub(super) fn with_id(mut head: Vec<u8>, id: Id) -> Vec<u8> {
 }
 
 /// The number in any record but that of a term.
+#[inline]
 pub(super) fn id_at_end(record: &[u8]) -> Id {
     Id::from_be_bytes(*record.last_chunk().expect("a record has a number"))
 }
@@ -142,6 +144,7 @@ pub(super) struct Posting<'a> {
 
 impl<'a> Posting<'a> {
     /// Reads the rest of a record, after its head.
+    #[inline]
     pub(super) fn of(rest: &'a [u8]) -> Self {
         let (id, positions) = rest.split_first_chunk().expect("a record has a number");
         Self { id: Id::from_be_bytes(*id), positions }
@@ -152,11 +155,29 @@ impl<'a> Posting<'a> {
         self.positions.len()
     }
 
+    /// The number of its positions.
+    #[inline]
+    pub(super) fn count(self) -> u32 {
+        const FEW: usize = 4;
+        let bytes = self.positions;
+        let last = bytes.len() - 1;
+        // The end of a short loop would often be guessed wrong. The last byte never goes on.
+        let going_on: usize = if last <= FEW {
+            (0..FEW).map(|at| usize::from(bytes[at.min(last)] >> 7)).sum()
+        } else {
+            bytes.iter().map(|byte| usize::from(byte >> 7)).sum()
+        };
+        (bytes.len() - going_on) as u32
+    }
+
+    #[inline]
     pub(super) fn positions(self) -> impl Iterator<Item = u32> + use<'a> {
-        let distances = self.positions.split_inclusive(|byte| *byte < 128);
-        distances.scan(0, |position, bytes| {
-            *position += bytes.iter().rev().fold(0, |sum, byte| sum << 7 | u32::from(byte & 127));
-            Some(*position)
+        let mut position = 0;
+        let mut shift = 0;
+        self.positions.iter().filter_map(move |byte| {
+            position += u32::from(byte & 127) << shift;
+            shift = if *byte < 128 { 0 } else { shift + 7 };
+            (*byte < 128).then_some(position)
         })
     }
 }

@@ -1,7 +1,8 @@
 //! Turns the matches of a query into rows, and feeds them to its pipeline.
 //!
-//! A row borrows its texts. Numbers and the values of SORTABLE fields come from the entry, without
-//! a look at the document. A value that only the reply needs is read for the remaining rows alone.
+//! A row borrows its texts. Numbers and the values of SORTABLE fields come from the columns,
+//! without a look at the document. A value that only the reply needs is read for the remaining rows
+//! alone.
 
 use alloc::borrow::Cow;
 use alloc::vec;
@@ -15,7 +16,7 @@ use crate::analysis::{LOOKUP_STEPS, select, values_of};
 use crate::error::{Error, invalid};
 use crate::field::{FieldId, Kind, parse_path};
 use crate::index::record::{self, Posting};
-use crate::index::{Document, Id, Reader, Records, SEEK_STEPS, VISIT_STEPS, ordered};
+use crate::index::{Document, Id, PASS_STEPS, Reader, Records, SEEK_STEPS, VISIT_STEPS, ordered};
 use crate::limits::SORTED_BYTES_MAX;
 use crate::query::{Probe, Query};
 use crate::ranking::Statistics;
@@ -23,17 +24,35 @@ use crate::text;
 
 /// A kept text below this length is whole. Folding shortens a letter to a third at most.
 const WHOLE_BYTES: usize = SORTED_BYTES_MAX / 4;
-/// The values of a facet that are counted at a time, each in the place of its hash.
+/// The values of a facet that are counted at a time, and the places that each can have.
 const TALLIES: usize = 1 << 9;
-/// The entries that are brought into the cache together.
-const BATCH: usize = 64;
+const PROBES: usize = 4;
 
 /// Some documents with the same bytes in a field, and one of them.
 #[derive(Clone, Copy, Debug)]
 struct Tally<'a> {
-    bytes: Option<&'a [u8]>,
+    stored: Stored<'a>,
     id: Id,
     count: u64,
+}
+
+/// The bytes of a field, if it has any.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stored<'a> {
+    Cell(u128),
+    Bytes(Option<&'a [u8]>),
+}
+
+impl Stored<'_> {
+    /// The first of its places among the tallies.
+    #[inline]
+    fn place(self) -> usize {
+        let hash = match self {
+            Self::Cell(cell) => xxh3_64(&cell.to_le_bytes()),
+            Self::Bytes(bytes) => bytes.map_or(0, xxh3_64),
+        };
+        hash as usize % TALLIES
+    }
 }
 
 /// Where a value of a row comes from.
@@ -122,8 +141,12 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         self.spend(ids.len() * (2 * VISIT_STEPS + width))?;
         let scores = self.scores(query, statistics, &ids)?;
         let mut row = Row::default();
+        // A key is in its entry, which is rarely in a cache.
+        let needs_origins = collector.needs_origins();
         for (id, score) in ids.into_iter().zip(scores) {
-            row.origin.key = &self.index.entry(id).key;
+            if needs_origins {
+                row.origin.key = &self.index.entry(id).key;
+            }
             row.values.resize(width, Value::Missing);
             self.fill(&mut row, sources, id, score)?;
             collector.add(&mut row, self.steps)?;
@@ -141,33 +164,36 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     ) -> Result<(), Error> {
         let index = self.index;
         let (_, source) = &sources[0];
-        let lookup = if matches!(source, Source::Named(_)) { LOOKUP_STEPS / 2 } else { 0 };
-        self.spend(width + ids.len() * (VISIT_STEPS + lookup))?;
+        let is_named = matches!(source, Source::Named(_));
+        let lookup = if is_named { VISIT_STEPS + LOOKUP_STEPS / 2 } else { 0 };
+        self.spend(width + ids.len() * (2 * PASS_STEPS + lookup))?;
         let mut row = Row { origin: Origin::default(), values: vec![Value::Missing; width] };
         let mut flush = |reader: &mut Self, tally: Tally<'_>| {
             reader.fill(&mut row, sources, tally.id, 0.0)?;
             collector.count(&row, tally.count, reader.steps)
         };
-        let mut tallies: Vec<Option<Tally<'_>>> = vec![None; TALLIES];
-        for batch in ids.chunks(BATCH) {
-            // This loop is so short that the processor fetches many entries at the same time.
-            self.spend(batch.iter().map(|id| index.entry(*id).kept_bytes()).sum::<usize>() / 8)?;
-            for &id in batch {
-                let entry = index.entry(id);
-                let bytes = match source {
-                    Source::Named(name) => entry.document.field(name),
-                    Source::Number(field) | Source::Sorted(field) => entry.kept(*field).next(),
-                    _ => unreachable!("other sources have no stored bytes"),
-                };
-                let new = Tally { bytes, id, count: 1 };
-                if bytes.is_some_and(|bytes| bytes.len() >= WHOLE_BYTES) {
-                    flush(self, new)?;
-                    continue;
-                }
-                match &mut tallies[bytes.map_or(0, xxh3_64) as usize % TALLIES] {
-                    Some(tally) if tally.bytes == bytes => tally.count += 1,
-                    place => place.replace(new).map_or(Ok(()), |old| flush(self, old))?,
-                }
+        let cells = match source {
+            Source::Number(field) | Source::Sorted(field) => index.columns.of(*field),
+            _ => None,
+        };
+        let mut tallies: Vec<Option<Tally<'_>>> = vec![None; TALLIES + PROBES];
+        for &id in ids {
+            let stored = match (cells.map(|cells| cells.at(id)), source) {
+                (Some(cell), _) if !cell.is_cut() => Stored::Cell(cell.order().unwrap_or(0)),
+                (_, Source::Sorted(field)) => Stored::Bytes(self.first_kept(*field, id)?),
+                (_, Source::Named(name)) => Stored::Bytes(index.entry(id).document.field(name)),
+                _ => unreachable!("a number fits a cell, and other sources have no stored bytes"),
+            };
+            let new = Tally { stored, id, count: 1 };
+            if matches!(stored, Stored::Bytes(Some(bytes)) if bytes.len() >= WHOLE_BYTES) {
+                flush(self, new)?;
+                continue;
+            }
+            let near = &mut tallies[stored.place()..][..PROBES];
+            let at = near.iter().position(|it| it.as_ref().is_none_or(|it| it.stored == stored));
+            match (at, &mut near[at.unwrap_or(0)]) {
+                (Some(_), Some(tally)) => tally.count += 1,
+                (_, place) => place.replace(new).map_or(Ok(()), |old| flush(self, old))?,
             }
         }
         tallies.into_iter().flatten().try_for_each(|tally| flush(self, tally))
@@ -269,8 +295,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
                 Source::Score => Some(Value::number(score)),
                 Source::Distance(probe) => self.distance(probe, id)?.map(Value::number),
                 Source::Number(field) => {
-                    self.spend(entry.kept_bytes() / 8)?;
-                    entry.kept(*field).next().map(record::number_of).map(Value::number)
+                    self.first_kept(*field, id)?.map(record::number_of).map(Value::number)
                 }
                 Source::Sorted(field) => self.sorted(*field, id)?.map(Value::Text),
                 Source::Named(name) => {
@@ -295,8 +320,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         let entry = self.index.entry(of);
         let field = self.index.definition.field(id);
         let is_folded = !field.flags.unnormalized;
-        self.spend(entry.kept_bytes() / 8)?;
-        let Some(kept) = entry.kept(id).next() else { return Ok(None) };
+        let Some(kept) = self.first_kept(id, of)? else { return Ok(None) };
         if kept.len() < WHOLE_BYTES {
             let has_strays = is_folded && !kept.is_ascii();
             let folded = has_strays.then(|| str::from_utf8(kept).ok()).flatten();

@@ -54,7 +54,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             positions: index.counts.words,
             record_bytes: index.records.memory() as u64,
             vector_bytes: vectors.sum::<usize>() as u64,
-            document_bytes: (index.entries.memory() + index.entry_bytes) as u64,
+            document_bytes: index.document_memory() as u64,
         })
     }
 

@@ -16,6 +16,7 @@ use crate::field::FieldId;
 use crate::index::entry::Entry;
 use crate::index::gathering::Gathering;
 use crate::index::{Document, Id, Index, Records, SEEK_STEPS, VISIT_STEPS, record};
+use crate::vector::Vector;
 
 /// The steps for finding that a record stays.
 const COMPARE_STEPS: usize = 8 * VISIT_STEPS;
@@ -52,7 +53,7 @@ struct Reading<D> {
 #[derive(Debug)]
 struct Swap<D> {
     entry: Option<Entry<D>>,
-    vectors: Vec<(FieldId, Vec<u8>)>,
+    vectors: Vec<(FieldId, Vector)>,
 }
 
 impl<D> Update<D> {
@@ -196,16 +197,9 @@ impl<R: Records, D: Document> Index<R, D> {
         }
     }
 
-    fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vec<u8>)]) {
+    fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vector)]) {
         for (field, own) in &mut self.vectors {
-            let vector = new.iter().find(|(other, _)| other == field).map(|(_, it)| &it[..]);
-            if own.get(id) == vector {
-                continue;
-            }
-            own.remove(id);
-            if let Some(vector) = vector {
-                own.insert(id, vector);
-            }
+            own.replace(id, new.iter().find(|(other, _)| other == field).map(|(_, it)| it));
         }
     }
 
@@ -221,6 +215,7 @@ impl<R: Records, D: Document> Index<R, D> {
             self.entry_bytes += new.memory();
             self.source_bytes += new.source_bytes();
         }
+        self.columns.replace(id, new.as_ref());
         if let Some(old) = self.entries.replace(id, new.map(Arc::new)) {
             self.counts.subtract(&old);
             self.entry_bytes -= old.memory();

@@ -24,6 +24,7 @@ use crate::field::{FieldId, parse_path};
 use crate::globe::Circle;
 use crate::request::{Request, Returned};
 use crate::text;
+use crate::vector::Vector;
 
 /// The steps for parsing a byte.
 const BYTE_STEPS: usize = 32;
@@ -66,7 +67,7 @@ pub(crate) enum Node {
 }
 
 /// One word, or several in a row, in any of some text fields.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Phrase {
     pub(crate) fields: Rc<[FieldId]>,
     pub(crate) terms: Vec<Term>,
@@ -98,8 +99,7 @@ pub(crate) enum Matching {
 #[derive(Debug)]
 pub(crate) struct Probe {
     pub(crate) field: FieldId,
-    /// In its stored form.
-    pub(crate) vector: Vec<u8>,
+    pub(crate) vector: Vector,
     /// Infinite for KNN.
     pub(crate) radius: f64,
     /// The name under which hits return their distance.
@@ -236,6 +236,16 @@ impl<'a> Query<'a> {
             outputs.push(Output { name, source: Source::Field(id) });
         }
         outputs
+    }
+}
+
+impl Phrase {
+    /// Its term, if it is a single word.
+    pub(crate) fn word(&self) -> Option<&Term> {
+        match (&self.terms[..], &self.with_stop_words) {
+            ([term], None) => Some(term),
+            _ => None,
+        }
     }
 }
 

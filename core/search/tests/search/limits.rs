@@ -202,7 +202,7 @@ fn costly_work_reaches_a_pause() {
     pauses(&wide, &format!("{} LIMIT 0 0", "x".repeat(8_000)));
 
     let repeats = index_of("SCHEMA f TEXT", [("k", hash(&[("f", "x ".repeat(100_000))]))]);
-    pauses(&repeats, r#""x,y" LIMIT 0 0"#);
+    pauses(&repeats, r#""x,x" LIMIT 0 0"#);
 
     let documents = (0..1_000_u32).map(|key| (key.to_be_bytes(), Value::default()));
     pauses(&index_of("SCHEMA t TAG", documents), &format!("{} LIMIT 0 0", "(*)".repeat(500)));

@@ -6,6 +6,8 @@ mod damage;
 mod distances;
 mod limits;
 mod model;
+mod neighbours;
+mod orders;
 mod statistics;
 mod stems;
 mod store;

@@ -56,7 +56,7 @@ impl Records for Sorted {
     }
 
     fn walk(&self, ranks: Range<usize>) -> impl Iterator<Item = &[u8]> {
-        self.0.walk(ranks.start..ranks.end.min(self.0.len())).map(|(_, item)| item)
+        self.0.pass(ranks.start..ranks.end.min(self.0.len()))
     }
 
     fn insert(&mut self, record: &[u8]) {

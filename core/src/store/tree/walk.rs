@@ -1,6 +1,6 @@
 //! A walk over the items of a tree, from either end.
 
-use core::iter::successors;
+use core::iter::{from_fn, successors};
 use core::ops::Range;
 
 use crate::effort;
@@ -24,6 +24,19 @@ impl<S: Slot> Tree<S> {
     pub(in crate::store) fn walk(&self, ranks: Range<usize>) -> Walk<'_, S> {
         assert!(ranks.start <= ranks.end && ranks.end <= self.len(), "there are no such items");
         Walk { tree: self, ranks, front: None, back: None }
+    }
+
+    /// The items of a range of ranks, leaf by leaf. It goes only forwards, and so is quicker than a
+    /// [`Walk`].
+    pub(in crate::store) fn pass(&self, mut ranks: Range<usize>) -> impl Iterator<Item = &[u8]> {
+        assert!(ranks.start <= ranks.end && ranks.end <= self.len(), "there are no such items");
+        let leaves = from_fn(move || {
+            let (leaf, first) = (!ranks.is_empty()).then(|| self.leaf_at(ranks.start))?;
+            let own = ranks.start - first..leaf.len().min(ranks.end - first);
+            ranks.start += own.len();
+            Some(own.map(|at| leaf.item(at)))
+        });
+        leaves.flatten().inspect(|_| effort::visit())
     }
 
     /// All items.

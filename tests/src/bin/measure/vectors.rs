@@ -34,7 +34,7 @@ pub(crate) struct Vectors {
 pub(crate) fn run(arguments: &Vectors) -> Result<(), Failure> {
     let Vectors { count, dimensions, program } = arguments;
     println!("One node with one engine; {count} vectors of {dimensions} floats.");
-    let headings = ["median query", "GB/s of the query", "GB/s of a plain read", "slowest PING"];
+    let headings = ["median query", "GB/s of its scan", "GB/s of a plain read", "slowest PING"];
     let table = Table::new(&headings, 1);
     let node = Cluster::start_program(program.path(), 1, &["--engines", "1", "--fsync", "never"]);
     let mut reader = connect(&node.url(0))?;
@@ -47,7 +47,8 @@ pub(crate) fn run(arguments: &Vectors) -> Result<(), Failure> {
     });
     let query = query?;
     let ping = ping?;
-    let bytes = count * dimensions * size_of::<f32>();
+    // A scan reads one byte for each element.
+    let bytes = count * dimensions;
     let rate = |time: Duration| format!("{:.1}", bytes as f64 / time.as_secs_f64() / 1e9);
     let read = rate(median_read(bytes));
     table.row(&[&format!("{query:.1?}"), &rate(query), &read, &format!("{ping:.1?}")]);

@@ -134,8 +134,9 @@ fn a_clone_ignores_later_updates() {
 
 #[test]
 fn memory_returns_after_removals() {
-    /// What stays for the number of a document: its record, its entry, and the place of its vector.
-    const NUMBER_BYTES: usize = 5 + 8 + 8;
+    /// What stays for the number of a document: its record, its entry, the place of its vector, its
+    /// length, and its cells for `title` and `n`.
+    const NUMBER_BYTES: usize = 5 + 8 + 8 + 4 + 2 * 16;
     each_seed(10, |dice| {
         let world = World::new(dice);
         let mut index = world.fresh();
