@@ -18,6 +18,7 @@ use crate::index::entry::Entry;
 use crate::index::gathering::Gathering;
 use crate::index::{Document, Id, Index, Records, SEEK_STEPS, VISIT_STEPS, record};
 use crate::limits::INDEXED_BYTES_MAX;
+use crate::vector::Vector;
 
 /// The steps for finding that a record stays.
 const COMPARE_STEPS: usize = 8 * VISIT_STEPS;
@@ -70,7 +71,7 @@ impl<D> Reading<D> {
 #[derive(Debug)]
 struct Swap<D> {
     entry: Option<Entry<D>>,
-    vectors: Vec<(FieldId, Vec<u8>)>,
+    vectors: Vec<(FieldId, Vector)>,
     /// The fields that keep their vectors.
     unchanged: Vec<FieldId>,
 }
@@ -230,16 +231,9 @@ impl<R: Records, D: Document> Index<R, D> {
         }
     }
 
-    fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vec<u8>)], unchanged: &[FieldId]) {
-        for (field, own) in &mut self.vectors {
-            let vector = new.iter().find(|(other, _)| other == field).map(|(_, it)| &it[..]);
-            if unchanged.contains(field) || own.get(id) == vector {
-                continue;
-            }
-            own.remove(id);
-            if let Some(vector) = vector {
-                own.insert(id, vector);
-            }
+    fn replace_vectors(&mut self, id: Id, new: &[(FieldId, Vector)], unchanged: &[FieldId]) {
+        for (field, own) in self.vectors.iter_mut().filter(|(it, _)| !unchanged.contains(it)) {
+            own.replace(id, new.iter().find(|(other, _)| other == field).map(|(_, it)| it));
         }
     }
 
@@ -255,6 +249,7 @@ impl<R: Records, D: Document> Index<R, D> {
             self.entry_bytes += new.memory();
             self.source_bytes += new.source_bytes();
         }
+        self.columns.replace(id, new.as_ref());
         if let Some(old) = self.entries.replace(id, new.map(Arc::new)) {
             self.counts.subtract(&old);
             self.entry_bytes -= old.memory();
