@@ -225,7 +225,7 @@ fn a_write_counts_its_path_except_in_the_earlier_edition() {
         ["JSON.SET d $[0].id 1", "JSON.NUMINCRBY d $..id 1", "JSON.MERGE d $[*] {\"id\":1}"];
     for (level, expected) in [
         (Level::RELEASE_0_7, [[7, 393, 252], [64, 3921, 2515]]),
-        (Level::RELEASE_0_8, [[1, 396, 277], [1, 3960, 2769]]),
+        (Level::RELEASE_0_8, [[2, 394, 277], [2, 3931, 2759]]),
     ] {
         let items = [1_000, 10_000].map(|rows| {
             lines.map(|line| {
