@@ -43,6 +43,8 @@ pub(crate) struct Analysis {
     pub(crate) indexed_bytes: usize,
     /// The fields that it has left out, because a write has not changed them.
     pub(crate) unchanged: Vec<FieldId>,
+    /// Whether the index holds these values already. No path of theirs may run out of steps then.
+    is_repeated: bool,
 }
 
 /// A value by which queries can find its document.
@@ -68,6 +70,11 @@ pub(crate) enum Raw<'a> {
 }
 
 impl Analysis {
+    /// One for a document that is in the index.
+    pub(crate) fn repeated() -> Self {
+        Self { is_repeated: true, ..Self::default() }
+    }
+
     /// Reads the next field, and adds its steps to `spent`. The outcome depends only on the
     /// document and the definition, so it can be repeated for a removal.
     pub(crate) fn read(
@@ -78,7 +85,8 @@ impl Analysis {
     ) -> Result<(), Error> {
         let has_patterns = field.path.as_ref().is_some_and(Path::has_patterns);
         let least = if has_patterns { PATH_STEPS_WITH_PATTERNS } else { PATH_STEPS };
-        let steps = &mut Steps::new(least + document.bytes() as u64 * PATH_STEPS_A_BYTE);
+        let most = least + document.bytes() as u64 * PATH_STEPS_A_BYTE;
+        let steps = &mut Steps::new(if self.is_repeated { u64::MAX } else { most });
         let values = values_of(field, document, steps).and_then(|values| {
             let is_missing = values.is_none() && is_missing(field, document, steps)?;
             Ok((values, is_missing))
@@ -173,6 +181,10 @@ impl Analysis {
 /// small one, to find that out would take as long as to read the field.
 pub(crate) fn is_unchanged<D: Document>(field: &Field, versions: [&D; 2], spent: &mut u64) -> bool {
     let Some(path) = &field.path else { return false };
+    // A smaller document allows fewer steps, which a costly path may exceed.
+    if versions[1].bytes() < versions[0].bytes() && path.plain_steps().is_none() {
+        return false;
+    }
     let roots = versions.map(Document::root);
     let steps = &mut Steps::new(PATH_STEPS);
     let is_unchanged = roots[0].is_cut() && path.is_unchanged(roots, steps) == Ok(true);

@@ -238,15 +238,18 @@ impl Shape {
     #[inline(always)]
     fn store(&self, numbers: &[f64], divisor: Divisor, bytes: &mut Vec<u8>) {
         let Divisor { power, rest } = divisor;
+        let length = power * rest;
         bytes.resize(self.stored_bytes(), 0);
         if self.is_double() {
             convert(numbers, bytes.as_chunks_mut().0, |it| (it / power / rest).to_le_bytes());
         } else if divisor == Divisor::ONE {
             convert(numbers, bytes.as_chunks_mut().0, |it| (it as f32).to_le_bytes());
-        } else {
-            // The length of single floats does not overflow, so one division is enough.
-            let length = power * rest;
+        } else if length.is_normal() {
             convert(numbers, bytes.as_chunks_mut().0, |it| ((it / length) as f32).to_le_bytes());
+        } else {
+            // JSON can hold numbers whose length is beyond the range of a double.
+            let single = |it: f64| (it / power / rest) as f32;
+            convert(numbers, bytes.as_chunks_mut().0, |it| single(it).to_le_bytes());
         }
     }
 

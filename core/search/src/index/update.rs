@@ -55,7 +55,7 @@ struct Reading<D> {
 
 impl<D> Reading<D> {
     fn new(key: Box<[u8]>, document: Option<D>, may_skip: bool) -> Self {
-        let before = Analysis::default();
+        let before = Analysis::repeated();
         Self { key, document, next: 0, before, after: Ok(Analysis::default()), may_skip }
     }
 

@@ -1,6 +1,6 @@
 //! Each limit on both of its sides, and work that the steps must count.
 
-use driftless_json::Steps;
+use driftless_json::{Cutting, Steps, Tree};
 use driftless_search::limits::{
     DEFINITION_BYTES_MAX, DEPTH_MAX, DIMENSIONS_MAX, FIELDS_MAX, HITS_MAX, INDEXED_BYTES_MAX,
     LISTED_MAX, PREFIXES_MAX, QUERY_BYTES_MAX, SORTED_BYTES_MAX, STEPS_MAX, VALUES_MAX,
@@ -286,6 +286,22 @@ fn a_costly_path_fails_within_a_turn() {
     let mut index = empty("ON JSON SCHEMA $..*..*..*..*..zz AS a TAG");
     assert!(index.update(b"k", Some(document)) < 1 << 21);
     assert_eq!(failure(&index).unwrap(), "field `a`: the path visits the document too many times");
+}
+
+#[test]
+fn a_document_that_shrinks_fails_as_if_it_had_always_been_small() {
+    let document = |padding: usize| {
+        let nested = "[".repeat(100) + &"]".repeat(100);
+        let plain = json(&format!(r#"{{"a":{nested},"pad":"{}"}}"#, "x".repeat(padding)));
+        Value { tree: Some(Tree::new(&plain.text, Cutting { run_bytes: 256, seed: 1 })), ..plain }
+    };
+    let definition = "ON JSON SCHEMA $.a..*..*..x AS x TAG";
+    let mut index = index_of(definition, [("k", document(4 << 20))]);
+    assert_eq!(failure(&index), None);
+    index.update(b"k", Some(document(0)));
+    assert_eq!(failure(&index).unwrap(), "field `x`: the path visits the document too many times");
+    index.update(b"k", None);
+    assert_eq!(failure(&index), None);
 }
 
 #[test]

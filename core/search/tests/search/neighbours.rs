@@ -166,6 +166,19 @@ fn sketches_change_no_result() {
     });
 }
 
+#[test]
+fn subnormal_numbers_of_a_document_have_the_direction_of_larger_ones() {
+    let source = usual("COSINE", Spread::Even, 64);
+    let padded = |first: f64| [vec![first; 2], vec![0.0; 62]].concat();
+    let documents = [5e-324, 1.0].map(|it| json(&format!(r#"{{"v":{:?}}}"#, padded(it))));
+    let index = source.index(true, documents.into());
+    let opposite = source.blob(&padded(-1.0));
+    let ask = |query| ask(&index, query, &opposite, &mut Steps::new(u64::MAX));
+    assert_eq!(ask("@v:[VECTOR_RANGE 2 $q]").len(), 2);
+    let nearest = ask("*=>[KNN 2 @v $q]");
+    assert_eq!(nearest[0].1, nearest[1].1);
+}
+
 fn usual(metric: &'static str, spread: Spread, dimensions: usize) -> Source {
     Source { element: "FLOAT32", metric, spread, powers: vec![0], dimensions, seed: 1 }
 }

@@ -47,6 +47,8 @@ pub(crate) struct Value {
     pub(crate) version: u64,
     pub(crate) fields: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) text: Vec<u8>,
+    /// The same text in pieces, as a store keeps a large one.
+    pub(crate) tree: Option<driftless_json::Tree>,
     pub(crate) first_deadline: Option<u64>,
     pub(crate) last_deadline: Option<u64>,
 }
@@ -75,7 +77,8 @@ impl Document for Value {
     }
 
     fn root(&self) -> driftless_json::Value<'_> {
-        driftless_json::Value::root(&self.text)
+        let plain = || driftless_json::Value::root(&self.text);
+        self.tree.as_ref().map_or_else(plain, driftless_json::Tree::root)
     }
 
     fn bytes(&self) -> usize {

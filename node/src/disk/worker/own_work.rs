@@ -4,7 +4,7 @@
 //! synced in order.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, mem};
 
 use driftless_core::{DiskBatch, DiskOp, FileId, SyncToken};
@@ -44,8 +44,13 @@ impl OwnWork {
     pub(crate) fn carry_out(mut self, mut report: impl FnMut(SyncToken)) {
         let batch = self.batch.take().expect("it is carried out once");
         let queue = &self.queue;
+        let begun = Instant::now();
         let done = queue.store_end().and_then(|()| queue.carry_out(batch.steps(), &mut report));
         self.failure = done.err();
+        // A write can be slow although its sync is fast.
+        if begun.elapsed() > 2 * FAST_SYNC {
+            queue.lock().fast_syncs = 0;
+        }
         queue.recycle(batch);
     }
 }

@@ -187,8 +187,9 @@ fn drop_index(
     let own = noted.map_or_else(|| own_name(name, target), Ok)?;
     // Each shard sends the drop, and the stream of another one may be far ahead.
     let may_be_repeated = own != name && target.checkpoint().shards.len() > 1;
-    let is_wanted = || listed(shard).map_or(deletes_keys, |all| named(&all, &own).is_some());
-    if may_be_repeated && is_wanted() {
+    let is_listed = || listed(shard).is_some_and(|all| named(&all, &own).is_some());
+    // The list is ahead of the stream, so it cannot show that keys have to go.
+    if may_be_repeated && (deletes_keys || is_listed()) {
         let [name, own] = [name, &own].map(shown);
         target.warnings.show(format!(
             "a shard has dropped \"{name}\", which is an alias of \"{own}\" here. It may still have \
