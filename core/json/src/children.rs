@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::limit::{Limit, Steps, VALUE_STEPS};
+use crate::limit::{Limit, SEEK_STEPS, Steps, VALUE_STEPS};
 use crate::string;
 use crate::tree::{Body, Container, Run};
 use crate::value::{Extent, Value};
@@ -60,6 +60,11 @@ impl<'a> Children<'a> {
     pub fn next(&mut self, steps: &mut Steps) -> Result<Option<Value<'a>>, Limit> {
         let Some(child) = self.next_uncounted() else { return Ok(None) };
         steps.pass(VALUE_STEPS + child.member_span().len(), self.parent_len as usize)?;
+        // No table says where a name ends.
+        let name_len = child.quoted_name().len();
+        if name_len > SEEK_STEPS && steps.seeks_in(self.parent_len as usize) {
+            steps.take(name_len)?;
+        }
         Ok(Some(child))
     }
 

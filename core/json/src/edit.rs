@@ -228,6 +228,10 @@ impl<'a> Edit<'a> {
             return steps.spend(self.added_len(&self.splices));
         }
         steps.take(copied)?;
+        if steps.seeks_in(len + growth) {
+            // The whole result is scanned, to be cut.
+            return steps.spend(len + growth);
+        }
         steps.write(growth)
     }
 

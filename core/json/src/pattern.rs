@@ -92,6 +92,10 @@ impl Pattern {
     fn run_dfa(&mut self, text: &[u8], steps: &mut Steps) -> Result<Option<bool>, Limit> {
         const NEVER_CLEARED: &str = "the cache has room for all transitions";
         let Self { dfa, dfa_cache: cache, transitions, positions, .. } = self;
+        // The DFA would find such a boundary within a character too.
+        if dfa.get_nfa().look_set_any().contains_word_ascii() {
+            return Ok(None);
+        }
         steps.take(text.len() + MATCH_STEPS)?;
         let mut state = dfa.start_state_forward(cache, &Input::new(text)).expect(NEVER_CLEARED);
         for &byte in text {

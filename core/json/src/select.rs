@@ -12,6 +12,8 @@ use crate::value::{Kind, Value};
 
 /// The compiled patterns that a search keeps. Each may take a few megabytes.
 const KEPT_PATTERNS: usize = 8;
+/// The levels that the usual steps for a value pay for.
+const FREE_LEVELS: usize = 8;
 
 impl Path {
     /// The values of a document that the path matches, in the order of Redis. A union can match a
@@ -81,6 +83,7 @@ impl<'a> Search<'a, '_> {
     fn follow(&mut self, segments: &[Segment], value: Value<'a>) -> Result<(), Limit> {
         self.steps.take(VALUE_STEPS)?;
         let Some((segment, rest)) = segments.split_first() else {
+            self.steps.take(self.way_to(value))?;
             self.found.push(value.extent());
             let held = self.found.len() + self.kept;
             return if held > MATCHES_MAX { Err(Limit::Matches) } else { Ok(()) };
@@ -97,6 +100,12 @@ impl<'a> Search<'a, '_> {
             (Selector::Names(_) | Selector::Indexes(_) | Selector::Slice { .. }, _) => {}
         }
         if segment.descends { self.children(None, segments, value) } else { Ok(()) }
+    }
+
+    /// The steps for finding a deep match again. In a tree, that begins at the root.
+    fn way_to(&self, value: Value<'_>) -> usize {
+        let levels = value.depth().saturating_sub(FREE_LEVELS);
+        if self.steps.seeks_in(self.root.size()) { levels * VALUE_STEPS } else { 0 }
     }
 
     fn names(&mut self, names: &[Vec<u8>], rest: &[Segment], of: Value<'a>) -> Result<(), Limit> {
@@ -215,6 +224,7 @@ impl<'a> Search<'a, '_> {
         let literals = [left, right].map(Operand::literal);
         for left in self.found.between(start, middle).chain(literals[0]) {
             for right in self.found.between(middle, self.found.mark()).chain(literals[1]) {
+                self.steps.take(self.way_to(right))?;
                 if order(left, right, self.steps)?.is_some_and(operator.accepts) {
                     return Ok(!operator.is_negated);
                 }
@@ -237,7 +247,7 @@ impl<'a> Search<'a, '_> {
 
         for pattern in self.found.between(middle, self.found.mark()).chain(pattern.literal()) {
             for text in self.found.between(start, middle).chain(text.literal()) {
-                self.steps.take(VALUE_STEPS + text.size() + pattern.size())?;
+                self.steps.take(VALUE_STEPS + self.way_to(text) + text.size() + pattern.size())?;
                 let Some((text, pattern)) = text.string().zip(pattern.string()) else { continue };
                 if compiled(&mut self.patterns, &pattern, self.steps)?.is_in(&text, self.steps)? {
                     return Ok(true);

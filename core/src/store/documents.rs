@@ -8,6 +8,9 @@ use crate::store::{
 };
 use crate::time::WallTime;
 
+/// The most bytes of a document that a write removes and also frees.
+const FREED_AT_ONCE: usize = 256 << 10;
+
 impl<'a> Value<'a> {
     /// The text of a document.
     #[inline]
@@ -43,7 +46,8 @@ impl Store {
             DocumentText::Large(tree) => tree.clone(),
         };
         let old = self.get(key).and_then(|old| old.document().ok());
-        let shrinks = old.is_some_and(|old| old.root().size() / 2 > root.size());
+        let removed = old.map_or(0, |old| old.root().size().saturating_sub(root.size()));
+        let shrinks = removed > root.size().min(FREED_AT_ONCE);
         let waiting = core::mem::take(&mut self.table_mut(key.keyspace).waste.documents);
         let large = Collection::of_document(tree, hashing, layout);
         self.set_content(key, Content::Items(large.items()), expires_at, version);

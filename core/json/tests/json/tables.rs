@@ -219,9 +219,19 @@ fn a_pattern_that_no_dfa_follows_has_the_same_matches() {
     assert_eq!(count(r"\\bb\\b", "é b"), Ok(1));
     assert_eq!(count(r"\\bb\\b", "éb"), Ok(0));
     assert_eq!(count(r"\\bb{1000}", &"é".repeat(50_000)), Err(Limit::PatternWork));
+    assert_eq!(count(r"(?-u:\\B)", "aéa"), Ok(0));
     let bits = (0..1 << 12).fold(String::new(), |bits, number| bits + &format!("{number:b}"));
     assert_eq!(count("1[01]{13}x", &format!("{bits}1{}x", "0".repeat(13))), Ok(1));
     assert_eq!(count("1[01]{13}x", &format!("{bits}1{}x", "0".repeat(14))), Ok(0));
+}
+
+#[test]
+fn long_names_and_deep_matches_count_in_a_large_document() {
+    let steps = |path: &str, text: &str| select(path, text).unwrap().1;
+    let named = format!(r#"[{{"{}":1}}]"#, "n".repeat(100_000));
+    assert!(steps("$[0,0,0].*", &named) > 300_000);
+    let nested = "[".repeat(100) + &"1,".repeat(5_000) + "1" + &"]".repeat(100);
+    assert!(steps(&format!("${}[*]", "[0]".repeat(99)), &nested) > 5_000 * 1_000);
 }
 
 #[test]

@@ -440,6 +440,7 @@ impl Replica {
         if applying.visited.get() > applying.steps {
             return Applied::Later;
         }
+        let may_take_more = applying.steps < context.config.limits.lone_write_steps();
         let Applying { arguments, twin, .. } = &mut self.applying;
         let before_return: BeforeReturn<'_> = &mut |write, store| {
             twin.prepare(operation, write, store, receivers, outbox, context);
@@ -450,7 +451,8 @@ impl Replica {
                 let origin = receivers.origin(outbox, context);
                 self.apply_script(operation, reply, origin, context)
             }
-            Applied::Long if applying.steps < context.config.limits.lone_write_steps() => {
+            // A second attempt needs a reply whose bound is not used up.
+            Applied::Long if may_take_more && !reply.is_spent() => {
                 self.apply_alone(operation, reply, receivers, outbox, context)
             }
             applied => applied,

@@ -88,6 +88,33 @@ fn while_a_long_write_runs_only_writes_of_its_partition_wait() {
 }
 
 #[test]
+fn a_write_in_a_turn_of_its_own_has_the_reply_that_it_has_elsewhere() {
+    let play = |steps: usize| {
+        let limits = Limits { steps, write_steps: 30, result_bytes: 4096, ..Limits::default() };
+        let mut three = Three::with(1, limits);
+        three.run(15_000 * MS);
+        let leader = leader(&three);
+        for _ in 0..10 {
+            three.ask(leader, &[&["RPUSH", "list"][..], &["x"; 8]].concat());
+        }
+        assert_eq!(three.ask(leader, &["LREM", "list", "1", "x"]), ":1\r\n");
+        let long = three.nodes[leader].engine.counts().long;
+        // The reads use up the bound of the reply, before the write turns out to be long.
+        three.ask(leader, &["SET", "key", &"v".repeat(1_000)]);
+        three.ask(leader, &["MULTI"]);
+        for _ in 0..5 {
+            three.ask(leader, &["GET", "key"]);
+        }
+        three.ask(leader, &["LREM", "list", "1", "x"]);
+        (long, three.ask(leader, &["EXEC"]))
+    };
+    let [(long_alone, alone), (long_apart, apart)] = [1_000, 30].map(play);
+    assert_eq!((long_alone, long_apart), (0, 1));
+    assert!(alone.starts_with("*6\r\n$1000\r\nv") && alone.contains("-ERR"), "{alone}");
+    assert_eq!(alone, apart);
+}
+
+#[test]
 fn writes_beyond_the_limit_of_a_turn_wait_for_the_next() {
     const COUNT: usize = 100;
     let mut three = Three::with(1, Limits { write_steps: 50, ..Limits::default() });
