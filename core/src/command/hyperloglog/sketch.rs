@@ -129,8 +129,10 @@ impl<'a> Sketch<'a> {
 }
 
 /// Gives each of eight dense registers a byte. Each step moves the upper half of each part apart.
-fn unpack([a, b, c, d, e, f]: [u8; 6]) -> [u8; GROUP] {
-    let bits = u64::from_le_bytes([a, b, c, d, e, f, 0, 0]);
+fn unpack(bytes: [u8; 6]) -> [u8; GROUP] {
+    let mut word = [0; 8];
+    word[..6].copy_from_slice(&bytes);
+    let bits = u64::from_le_bytes(word);
     let bits = bits & 0x0000_0000_00FF_FFFF | bits << 8 & 0x00FF_FFFF_0000_0000;
     let bits = bits & 0x0000_0FFF_0000_0FFF | bits << 4 & 0x0FFF_0000_0FFF_0000;
     let bits = bits & 0x003F_003F_003F_003F | bits << 2 & 0x3F00_3F00_3F00_3F00;
@@ -143,8 +145,7 @@ fn pack(ranks: [u8; GROUP]) -> [u8; 6] {
     let bits = bits & 0x003F_003F_003F_003F | (bits & 0x3F00_3F00_3F00_3F00) >> 2;
     let bits = bits & 0x0000_0FFF_0000_0FFF | (bits & 0x0FFF_0000_0FFF_0000) >> 4;
     let bits = bits & 0x0000_0000_00FF_FFFF | (bits & 0x00FF_FFFF_0000_0000) >> 8;
-    let [a, b, c, d, e, f, ..] = bits.to_le_bytes();
-    [a, b, c, d, e, f]
+    *bits.to_le_bytes().first_chunk().expect("a word has eight bytes")
 }
 
 #[cfg(test)]
