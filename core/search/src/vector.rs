@@ -276,13 +276,13 @@ impl Element {
         match self {
             Self::Float64 => convert(blob.as_chunks().0, numbers, f64::from_le_bytes),
             Self::Float32 => {
-                convert(blob.as_chunks().0, numbers, |it| f32::from_le_bytes(it).into())
+                convert(blob.as_chunks().0, numbers, |it| f32::from_le_bytes(it).into());
             }
             Self::Float16 => {
-                convert(pairs, numbers, |it| decode_half(u16::from_le_bytes(it)).into())
+                convert(pairs, numbers, |it| decode_half(u16::from_le_bytes(it)).into());
             }
             Self::BFloat16 => {
-                convert(pairs, numbers, |[a, b]| f32::from_le_bytes([0, 0, a, b]).into())
+                convert(pairs, numbers, |[a, b]| f32::from_le_bytes([0, 0, a, b]).into());
             }
             Self::Int8 => convert(blob, numbers, |it| it.cast_signed().into()),
             Self::UInt8 => convert(blob, numbers, f64::from),

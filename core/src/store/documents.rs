@@ -4,7 +4,7 @@ use driftless_json::Tree;
 
 use crate::ids::Key;
 use crate::store::{
-    Collection, Content, DocumentText, Hashing, Store, Type, Value, Version, WrongType,
+    Collection, Content, DocumentText, Hashing, Items, Store, Type, Value, Version, WrongType,
 };
 use crate::time::WallTime;
 
@@ -15,7 +15,7 @@ impl<'a> Value<'a> {
     /// The text of a document.
     #[inline]
     pub(crate) fn document(self) -> Result<DocumentText<'a>, WrongType> {
-        self.items(Type::Json).map(|items| items.document())
+        self.items(Type::Json).map(Items::document)
     }
 }
 

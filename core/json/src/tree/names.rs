@@ -88,6 +88,7 @@ impl Trie {
             _ if added.is_empty() && removed.is_empty() => self.clone(),
             Self::Leaf(entries) => {
                 let mut entries = [entries, added].concat();
+                #[expect(clippy::stable_sort_primitive, reason = "it merges the two sorted runs")]
                 entries.sort();
                 let mut removed = removed.iter().peekable();
                 entries.retain(|entry| removed.next_if_eq(&entry).is_none());

@@ -195,7 +195,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
                     found.filter(|it| earlier.binary_search_by_key(&it.1, |it| it.1).is_ok()),
                 );
             })?;
-            // The sort merges the runs, which are in order.
+            #[expect(clippy::stable_sort_primitive, reason = "it merges the sorted runs")]
             own.sort();
             starts = own;
             if starts.is_empty() {

@@ -16,7 +16,7 @@ use crate::command::spec::Spec;
 use crate::command::types::json::fault::NO_KEY;
 use crate::command::types::json::target::rules_of;
 use crate::resp::{Args, Reply};
-use crate::store::{DocumentText, Hashing, Store, Type};
+use crate::store::{self, DocumentText, Hashing, Store, Type};
 
 /// The steps that take as long as an item of a read, and as one of a write. Items count towards
 /// the limit of a script, so these numbers are part of the format of the log.
@@ -83,7 +83,7 @@ impl<'a, 'v> Read<'a, 'v> {
 
     /// The root of a document, by the time of the log. Counts a hit or a miss.
     pub(super) fn document(&mut self, name: &'a [u8]) -> Result<Option<Value<'v>>, Stop<'static>> {
-        let text = self.view.look(name)?.map(|value| value.document()).transpose()?;
+        let text = self.view.look(name)?.map(store::Value::document).transpose()?;
         let root = text.map(DocumentText::root);
         self.allowed.add(name, root.map_or(0, Value::size), self.view.edition, &mut self.steps);
         Ok(root)
@@ -273,7 +273,7 @@ fn text_of<'t>(
 ) -> Result<Option<DocumentText<'t>>, Stop<'static>> {
     match drafts.get(name) {
         Some(draft) => Ok(draft.as_ref().map(Draft::text)),
-        None => Ok(keys.get(name).map(|value| value.document()).transpose()?),
+        None => Ok(keys.get(name).map(store::Value::document).transpose()?),
     }
 }
 
