@@ -20,13 +20,14 @@ fn leader_with(packed: usize, page: usize) -> Leader {
 }
 
 fn document(members: u64) -> String {
-    let list: String = (0..members).map(|number| format!("{number},")).collect();
-    let map: String = (0..members).map(|number| format!(r#""k{number}":{number},"#)).collect();
+    let list = (0..members).map(|number| format!("{number},")).collect::<Vec<_>>().concat();
+    let map: Vec<_> = (0..members).map(|number| format!(r#""k{number}":{number},"#)).collect();
+    let map = map.concat();
     format!(r#"{{"n":0,"s":"words","v":[1,2],"list":[{list}0],"map":{{{map}"z":{{}}}}}}"#)
 }
 
 fn command(chance: &mut Chance) -> String {
-    let index = chance.up_to(60) as i64 - 30;
+    let index = chance.up_to(60).cast_signed() - 30;
     let most = [3, 500][chance.up_to(1) as usize];
     let name = format!("k{}", chance.up_to(most));
     match chance.up_to(24) {

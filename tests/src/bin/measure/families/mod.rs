@@ -124,9 +124,10 @@ impl Families {
         }
         drop(fill);
         let [redis_time, driftless] = self.compare(&load, &mut sides)?;
-        let others = match load.is_for_all_protocols && !self.pipelines_only {
-            true => self.other_ways(&load, &node, &sides[1])?,
-            false => Vec::new(),
+        let others = if load.is_for_all_protocols && !self.pipelines_only {
+            self.other_ways(&load, &node, &sides[1])?
+        } else {
+            Vec::new()
         };
         Ok(Row { load, redis: redis_time, driftless, others })
     }
