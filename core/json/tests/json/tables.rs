@@ -123,7 +123,8 @@ fn the_earlier_steps_grow_in_proportion_to_the_document() {
 #[test]
 fn a_child_of_a_large_value_has_fixed_steps_however_large_that_is() {
     for rows in [1_000, 100_000] {
-        let members: String = (0..rows).map(|row| format!(r#""k{row}":{{"n":7}},"#)).collect();
+        let members: Vec<_> = (0..rows).map(|row| format!(r#""k{row}":{{"n":7}},"#)).collect();
+        let members = members.concat();
         let text = format!(r#"{{{members}"v":[{}8]}}"#, "[7,7],".repeat(rows));
         check(
             "$.k0.n -> 7 in 129
@@ -220,7 +221,7 @@ fn a_pattern_that_no_dfa_follows_has_the_same_matches() {
     assert_eq!(count(r"\\bb\\b", "éb"), Ok(0));
     assert_eq!(count(r"\\bb{1000}", &"é".repeat(50_000)), Err(Limit::PatternWork));
     assert_eq!(count(r"(?-u:\\B)", "aéa"), Ok(0));
-    let bits = (0..1 << 12).fold(String::new(), |bits, number| bits + &format!("{number:b}"));
+    let bits = (0..1 << 12).map(|number| format!("{number:b}")).collect::<Vec<_>>().concat();
     assert_eq!(count("1[01]{13}x", &format!("{bits}1{}x", "0".repeat(13))), Ok(1));
     assert_eq!(count("1[01]{13}x", &format!("{bits}1{}x", "0".repeat(14))), Ok(0));
 }

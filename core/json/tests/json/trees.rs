@@ -31,8 +31,8 @@ fn value(dice: &mut Dice, levels: usize) -> Json {
 fn path(dice: &mut Dice, mut json: &Json) -> String {
     let mut path = String::from("$");
     for _ in 0..dice.below(4) {
-        let [first, second] = [(); 2].map(|()| dice.below(30) as i64 - 10);
-        path += &match (dice.below(14), json) {
+        let [first, second] = [(); 2].map(|()| dice.below(30).cast_signed() - 10);
+        let segment = match (dice.below(14), json) {
             (0, _) => "[*]".into(),
             (1, _) => format!("..{}", json!([name(dice)])),
             (2, _) => format!("[{first}:{second}]"),
@@ -42,7 +42,7 @@ fn path(dice: &mut Dice, mut json: &Json) -> String {
             (7.., Json::Array(all)) if !all.is_empty() => {
                 let index = dice.below(all.len());
                 json = &all[index];
-                format!("[{}]", index as i64 - (dice.below(2) * all.len()) as i64)
+                format!("[{}]", index.cast_signed() - (dice.below(2) * all.len()).cast_signed())
             }
             (8.., Json::Object(all)) if !all.is_empty() => {
                 let (name, member) = all.iter().nth(dice.below(all.len())).unwrap();
@@ -51,6 +51,7 @@ fn path(dice: &mut Dice, mut json: &Json) -> String {
             }
             _ => json!([name(dice)]).to_string(),
         };
+        path += &segment;
     }
     path
 }
