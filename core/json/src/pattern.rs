@@ -1,8 +1,8 @@
 //! The regular expressions of `=~`, in the syntax of Rust's `regex`, which Redis uses too.
 //!
-//! Each phase counts its steps before it runs: reading, folding case, compiling and matching. A lazy
-//! DFA matches in one step for each byte. Where it gives up, the NFA does without backtracking, in
-//! a time that is the size of the pattern times that of the text.
+//! Each phase counts its steps before it runs: reading, folding case, compiling and matching. A
+//! lazy DFA matches in one step for each byte. Where it gives up, the NFA does without
+//! backtracking, in a time that is the size of the pattern times that of the text.
 //!
 //! **Invariant: a pattern matches the same texts in all releases.** Logs hold paths, so the
 //! versions of the libraries are fixed, and with them the tables of Unicode.

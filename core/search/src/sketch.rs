@@ -23,7 +23,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::vector::{Metric, Shape, Vector, largest};
 
 /// The width of a sketch is a multiple of this, which the narrowest vector instructions take.
-const LANES: usize = 16;
+const WIDTH: usize = 16;
 /// Added to a small float, this leaves the nearest integer in the lowest bits.
 const ROUNDER: f64 = 1.5 / f64::EPSILON;
 
@@ -58,7 +58,7 @@ pub(crate) struct Bounds {
 
 /// The elements of a sketch.
 pub(crate) fn width_of(shape: &Shape) -> usize {
-    shape.dimensions.next_multiple_of(LANES)
+    shape.dimensions.next_multiple_of(WIDTH)
 }
 
 /// The sketch of a vector of a document.
@@ -140,10 +140,10 @@ fn multiply<S: Simd>(simd: S, target: &[i16], sketches: &[i8], products: &mut [i
             continue;
         }
         let mut sums = i32x4::splat(simd, 0);
-        for (codes, own) in rest.as_chunks::<LANES>().0.iter().zip(narrow.as_chunks::<LANES>().0) {
+        for (codes, own) in rest.as_chunks::<WIDTH>().0.iter().zip(narrow.as_chunks::<WIDTH>().0) {
             let (low, high) = i8x16::from_slice(simd, codes).widen();
-            sums += low.pairwise_dot_product(i16x8::from_slice(simd, &own[..LANES / 2]))
-                + high.pairwise_dot_product(i16x8::from_slice(simd, &own[LANES / 2..]));
+            sums += low.pairwise_dot_product(i16x8::from_slice(simd, &own[..WIDTH / 2]))
+                + high.pairwise_dot_product(i16x8::from_slice(simd, &own[WIDTH / 2..]));
         }
         *product += sums.reduce_sum();
     }
@@ -176,10 +176,10 @@ fn quantize(shape: &Shape, vector: &Vector, peak: i16) -> (Vec<i16>, Gauge) {
 
 /// The length of the vector that has an element for each number and its code.
 fn length_of(numbers: &[f64], codes: &[i16], element: impl Fn(f64, f64) -> f64) -> f64 {
-    let mut sums = [0.0; LANES];
-    for (numbers, codes) in numbers.as_chunks::<LANES>().0.iter().zip(codes.as_chunks::<LANES>().0)
+    let mut sums = [0.0; WIDTH];
+    for (numbers, codes) in numbers.as_chunks::<WIDTH>().0.iter().zip(codes.as_chunks::<WIDTH>().0)
     {
-        for at in 0..LANES {
+        for at in 0..WIDTH {
             let element = element(numbers[at], codes[at].into());
             sums[at] += element * element;
         }
@@ -202,7 +202,7 @@ fn rotate(numbers: &mut [f64]) {
 fn mix(numbers: &mut [f64]) {
     let factor = 1.0 / libm::sqrt(f64::from(numbers.len() as u32));
     let signs = [factor, -factor];
-    for (seed, chunk) in (0_u32..).zip(numbers.as_chunks_mut::<LANES>().0) {
+    for (seed, chunk) in (0_u32..).zip(numbers.as_chunks_mut::<WIDTH>().0) {
         let bits = xxh3_64(&seed.to_le_bytes());
         for (at, number) in chunk.iter_mut().enumerate() {
             *number *= signs[(bits >> at & 1) as usize];
@@ -213,7 +213,7 @@ fn mix(numbers: &mut [f64]) {
         butterflies(chunk, 4);
         butterflies(chunk, 8);
     }
-    for power in LANES.ilog2()..numbers.len().ilog2() {
+    for power in WIDTH.ilog2()..numbers.len().ilog2() {
         butterflies(numbers, 1 << power);
     }
 }

@@ -61,8 +61,6 @@ const PACE_SLACK: Span = Span::millis(20);
 /// A longer reply that has to wait gets a buffer of its own. Among the other replies of its client,
 /// it would be copied again and again.
 const OWN_BUFFER_ABOVE: usize = 1 << 20;
-/// To copy a longer reply costs more than to send it by itself.
-const MOVED_ABOVE: usize = 64 << 10;
 
 /// The surroundings of a partition during a turn.
 pub(crate) struct Context<'a> {
@@ -447,24 +445,6 @@ impl Context<'_> {
         }
         self.count_lookups(origin, (hits, misses));
         self.answer_bytes(partition, origin, bytes);
-    }
-
-    /// The same for a reply in the scratch buffer. A long one takes that along, instead of a copy.
-    #[inline(always)]
-    pub(crate) fn answer_read_from_scratch(
-        &mut self,
-        partition: PartitionId,
-        origin: Origin,
-        bytes: Vec<u8>,
-        found: Found,
-    ) {
-        let fills_buffer = bytes.len() > MOVED_ABOVE.max(bytes.capacity() / 8 * 7);
-        if fills_buffer && matches!(origin, Origin::Client(_)) {
-            self.count_lookups(origin, (found.hits, found.misses));
-            return self.answer_long(origin, bytes);
-        }
-        self.answer_read(partition, origin, &bytes, found);
-        *self.scratch = bytes;
     }
 
     /// Counts the hits and misses of a read, if a user of this node has asked for it.

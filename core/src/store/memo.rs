@@ -1,6 +1,6 @@
 //! Numbers that reads have derived from the bytes of values, kept for the next such read.
 //!
-//! **Invariant: no reply depends on the memo.** It is in no snapshot or digest, and replicas differ.
+//! **Invariant: no reply depends on the memo.** It is in no snapshot or digest.
 
 use alloc::vec::Vec;
 use core::cell::RefCell;

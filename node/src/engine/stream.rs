@@ -8,8 +8,7 @@ use std::task::{Context, Poll};
 use tokio::io::AsyncWrite as _;
 
 use super::rdb_transfer;
-use crate::inbox::Inbox;
-use crate::local_client::Pipe;
+use crate::inbox::{Inbox, Pipe};
 use crate::net;
 
 #[derive(Debug)]

@@ -1,5 +1,6 @@
 //! The inbox of an engine: other threads leave notes in it.
 
+mod pipe;
 mod ready;
 
 use std::collections::BTreeSet;
@@ -12,9 +13,9 @@ use driftless_core::ring::Level;
 use driftless_core::{EngineId, Liveness, NodeId, ReadToken, SecretOutcome, SyncToken, WorkDone};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+pub(crate) use pipe::Pipe;
 pub(crate) use ready::{ReadyQueue, ReadyWaker, Token};
 
-use crate::local_client::Pipe;
 use crate::net::Detached;
 
 /// A note to an engine.

@@ -8,7 +8,6 @@
 
 mod commands;
 mod key_range;
-mod pipe;
 mod watch;
 
 use std::future::poll_fn;
@@ -27,12 +26,11 @@ pub(crate) use commands::unexpected;
 pub use commands::{CommandError, Login, check_fits};
 pub(crate) use commands::{Expiry, starts_with};
 pub(crate) use key_range::KeyRange;
-pub(crate) use pipe::Pipe;
 pub(crate) use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
 use crate::answer::{Answer, put_command};
 use crate::bounds::Bounds;
-use crate::inbox::{Inbox, Note};
+use crate::inbox::{Inbox, Note, Pipe};
 use crate::memory::{Claim, MODEST_BYTES, Meter, Need};
 
 /// Capacity of a pipe for commands. A door has claimed their memory with its request.

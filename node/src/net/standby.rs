@@ -224,6 +224,11 @@ mod tests {
         thread::current().name().unwrap().to_owned()
     }
 
+    /// Ends only if some thread runs the timers of the future.
+    async fn await_timer(length: Duration) {
+        tokio::time::timeout(length, pending::<()>()).await.unwrap_err();
+    }
+
     /// Makes a call that lasts until the sender is dropped.
     async fn hang(calls: &BlockingCalls) -> mpsc::Sender<()> {
         let (release, released) = mpsc::channel();
@@ -237,9 +242,9 @@ mod tests {
             let mut names = Vec::new();
             for pause in [Duration::ZERO, 3 * LOOK_EVERY] {
                 // After the pause, the standby is asleep.
-                tokio::time::sleep(pause).await;
+                await_timer(pause).await;
                 let release = hang(&calls).await;
-                tokio::time::sleep(LOOK_EVERY).await;
+                await_timer(LOOK_EVERY).await;
                 names.push(thread_name());
                 drop(release);
                 let (tell, name) = oneshot::channel();

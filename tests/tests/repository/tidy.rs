@@ -55,7 +55,7 @@ const NEIGHBOURS: [(&str, &str, &str); 6] = [
 ];
 
 /// The layers of the node. Its program, in `app`, uses the node as any other crate does.
-const NODE_LAYERS: [(&str, &[&str]); 9] = [
+const NODE_LAYERS: [(&str, &[&str]); 11] = [
     ("system", &["system"]),
     (
         "leaf",
@@ -74,7 +74,9 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
             "unicode",
         ],
     ),
-    ("data", &["documents", "inbox", "indexes", "log", "s3", "status", "usage", "value"]),
+    ("data", &["documents", "indexes", "log", "s3", "status", "usage", "value"]),
+    ("memory", &["memory"]),
+    ("inbox", &["inbox"]),
     ("settings", &["settings"]),
     (
         "service",
@@ -85,7 +87,6 @@ const NODE_LAYERS: [(&str, &[&str]); 9] = [
             "disk",
             "history",
             "long_commands",
-            "memory",
             "passwords",
             "tls",
         ],

@@ -440,7 +440,12 @@ impl Replica {
         if applying.visited.get() > applying.steps {
             return Applied::Later;
         }
-        let may_take_more = applying.steps < context.config.limits.lone_write_steps();
+        let limits = &context.config.limits;
+        // A write that is long by its own bytes would allocate too much in one turn.
+        let may_take_more = || {
+            applying.steps < limits.lone_write_steps()
+                && command::items_for(op.len()) <= limits.write_steps
+        };
         let Applying { arguments, twin, .. } = &mut self.applying;
         let before_return: BeforeReturn<'_> = &mut |write, store| {
             twin.prepare(operation, write, store, receivers, outbox, context);
@@ -452,7 +457,7 @@ impl Replica {
                 self.apply_script(operation, reply, origin, context)
             }
             // A second attempt needs a reply whose bound is not used up.
-            Applied::Long if may_take_more && !reply.is_spent() => {
+            Applied::Long if may_take_more() && !reply.is_spent() => {
                 self.apply_alone(operation, reply, receivers, outbox, context)
             }
             applied => applied,

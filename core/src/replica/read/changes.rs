@@ -82,7 +82,8 @@ impl Replica {
     ) -> bool {
         // The leader answers long commands.
         let Found::Answer(found, lookups) = self.look(request, None, context) else { return false };
-        context.answer_read_from_scratch(self.base.id, request.origin, found, lookups);
+        context.answer_read(self.base.id, request.origin, &found, lookups);
+        *context.scratch = found;
         true
     }
 }

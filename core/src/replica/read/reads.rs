@@ -449,7 +449,8 @@ impl Replica {
         // Even without a lease, the read looks at the store now. Only its answer has to wait.
         match has_needed_writes.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
-                context.answer_read_from_scratch(self.base.id, request.origin, bytes, lookups);
+                context.answer_read(self.base.id, request.origin, &bytes, lookups);
+                *context.scratch = bytes;
             }
             found => self.keep_read(request, needed, found, has_lease, context),
         }

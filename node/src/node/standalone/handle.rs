@@ -11,8 +11,7 @@ use driftless_core::room::Occupancy;
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::task::spawn_blocking;
 
-use crate::inbox::{Inbox, Note};
-use crate::local_client::Pipe;
+use crate::inbox::{Inbox, Note, Pipe};
 use crate::node::Node;
 use crate::standalone::{Host, Running};
 use crate::status::NodeStatus;

@@ -20,13 +20,13 @@ const KEEP_BYTES: usize = 4 << 10;
 /// One end of a pipe.
 #[derive(Debug)]
 pub(crate) struct Pipe {
-    incoming: Arc<Mutex<Lane>>,
-    outgoing: Arc<Mutex<Lane>>,
+    incoming: Arc<Mutex<Direction>>,
+    outgoing: Arc<Mutex<Direction>>,
 }
 
-/// One direction.
+/// The bytes on their way to one end.
 #[derive(Debug, Default)]
-struct Lane {
+struct Direction {
     bytes: Vec<u8>,
     /// How many of them are read. The buffer is emptied when all are.
     read: usize,
@@ -42,14 +42,15 @@ struct Lane {
 impl Pipe {
     /// The ends of the client and of the engine, with this capacity for each direction.
     pub(crate) fn pair(command_bytes: usize, reply_bytes: usize) -> (Self, Self) {
-        let lane = |capacity| Arc::new(Mutex::new(Lane { capacity, ..Lane::default() }));
-        let [commands, replies] = [command_bytes, reply_bytes].map(lane);
+        let direction =
+            |capacity| Arc::new(Mutex::new(Direction { capacity, ..Direction::default() }));
+        let [commands, replies] = [command_bytes, reply_bytes].map(direction);
         let client = Self { incoming: replies.clone(), outgoing: commands.clone() };
         (client, Self { incoming: commands, outgoing: replies })
     }
 
     /// Lets whole buffers come in, as far as a claim can grow without waiting.
-    pub(super) fn accept_buffers(&self, claim: impl FnOnce() -> Claim) {
+    pub(crate) fn accept_buffers(&self, claim: impl FnOnce() -> Claim) {
         lock(&self.incoming).claim.get_or_insert_with(claim);
     }
 
@@ -57,39 +58,40 @@ impl Pipe {
     /// Returns whether it has taken the buffer.
     pub(crate) fn give(&self, bytes: &mut Vec<u8>) -> bool {
         let mut guard = lock(&self.outgoing);
-        let lane = &mut *guard;
-        if lane.is_closed || lane.has_whole_buffer() || bytes.len() <= lane.capacity {
+        let direction = &mut *guard;
+        if direction.is_closed || direction.has_whole_buffer() || bytes.len() <= direction.capacity
+        {
             return false;
         }
-        let unread = &lane.bytes[lane.read..];
+        let unread = &direction.bytes[direction.read..];
         let size = bytes.capacity().max(unread.len() + bytes.len());
-        if !lane.claim.as_mut().is_some_and(|claim| claim.try_grow(size)) {
+        if !direction.claim.as_mut().is_some_and(|claim| claim.try_grow(size)) {
             return false;
         }
         bytes.reserve_exact(unread.len());
         bytes.splice(..0, unread.iter().copied());
-        lane.bytes = mem::take(bytes);
-        lane.read = 0;
+        direction.bytes = mem::take(bytes);
+        direction.read = 0;
         wake_reader(guard);
         true
     }
 
     /// Waits for bytes. If they were given as a buffer, it returns that, and passes its size to
     /// `adopt` before its claim ends.
-    pub(super) async fn take_buffer(&mut self, adopt: impl FnOnce(usize)) -> Option<Vec<u8>> {
+    pub(crate) async fn take_buffer(&mut self, adopt: impl FnOnce(usize)) -> Option<Vec<u8>> {
         poll_fn(|context| lock(&self.incoming).poll_readable(context)).await;
-        let mut lane = lock(&self.incoming);
-        if lane.read > 0 || !lane.has_whole_buffer() {
+        let mut direction = lock(&self.incoming);
+        if direction.read > 0 || !direction.has_whole_buffer() {
             return None;
         }
-        let bytes = mem::take(&mut lane.bytes);
+        let bytes = mem::take(&mut direction.bytes);
         adopt(bytes.capacity());
-        empty(lane);
+        empty(direction);
         Some(bytes)
     }
 }
 
-impl Lane {
+impl Direction {
     fn has_whole_buffer(&self) -> bool {
         self.bytes.len() > self.capacity
     }
@@ -109,14 +111,14 @@ impl AsyncRead for Pipe {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut lane = lock(&self.incoming);
-        ready!(lane.poll_readable(context));
-        let unread = &lane.bytes[lane.read..];
+        let mut direction = lock(&self.incoming);
+        ready!(direction.poll_readable(context));
+        let unread = &direction.bytes[direction.read..];
         let count = unread.len().min(buffer.remaining());
         buffer.put_slice(&unread[..count]);
-        lane.read += count;
-        if lane.read == lane.bytes.len() {
-            empty(lane);
+        direction.read += count;
+        if direction.read == direction.bytes.len() {
+            empty(direction);
         }
         Poll::Ready(Ok(()))
     }
@@ -128,17 +130,17 @@ impl AsyncWrite for Pipe {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let mut lane = lock(&self.outgoing);
-        if lane.is_closed {
+        let mut direction = lock(&self.outgoing);
+        if direction.is_closed {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let count = bytes.len().min(lane.capacity.saturating_sub(lane.bytes.len()));
+        let count = bytes.len().min(direction.capacity.saturating_sub(direction.bytes.len()));
         if count == 0 && !bytes.is_empty() {
-            lane.writer = Some(context.waker().clone());
+            direction.writer = Some(context.waker().clone());
             return Poll::Pending;
         }
-        lane.bytes.extend_from_slice(&bytes[..count]);
-        wake_reader(lane);
+        direction.bytes.extend_from_slice(&bytes[..count]);
+        wake_reader(direction);
         Poll::Ready(Ok(count))
     }
 
@@ -161,35 +163,35 @@ impl Drop for Pipe {
     }
 }
 
-fn wake_reader(mut lane: MutexGuard<'_, Lane>) {
-    let reader = lane.reader.take();
-    drop(lane);
+fn wake_reader(mut direction: MutexGuard<'_, Direction>) {
+    let reader = direction.reader.take();
+    drop(direction);
     reader.into_iter().for_each(Waker::wake);
 }
 
-fn empty(mut lane: MutexGuard<'_, Lane>) {
-    lane.read = 0;
-    lane.bytes.clear();
-    if lane.bytes.capacity() > KEEP_BYTES {
-        lane.bytes = Vec::new();
+fn empty(mut direction: MutexGuard<'_, Direction>) {
+    direction.read = 0;
+    direction.bytes.clear();
+    if direction.bytes.capacity() > KEEP_BYTES {
+        direction.bytes = Vec::new();
     }
-    if let Some(claim) = &mut lane.claim {
+    if let Some(claim) = &mut direction.claim {
         claim.set(0);
     }
-    let writer = lane.writer.take();
-    drop(lane);
+    let writer = direction.writer.take();
+    drop(direction);
     writer.into_iter().for_each(Waker::wake);
 }
 
-fn close(mut lane: MutexGuard<'_, Lane>) {
-    lane.is_closed = true;
-    let waiting = [lane.reader.take(), lane.writer.take()];
-    drop(lane);
+fn close(mut direction: MutexGuard<'_, Direction>) {
+    direction.is_closed = true;
+    let waiting = [direction.reader.take(), direction.writer.take()];
+    drop(direction);
     waiting.into_iter().flatten().for_each(Waker::wake);
 }
 
-fn lock(lane: &Mutex<Lane>) -> MutexGuard<'_, Lane> {
-    lane.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(direction: &Mutex<Direction>) -> MutexGuard<'_, Direction> {
+    direction.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
