@@ -41,6 +41,8 @@ pub(crate) struct Analysis {
     /// What each text or tag with SORTABLE sorts by.
     pub(crate) sort_texts: Vec<(FieldId, Vec<u8>)>,
     pub(crate) indexed_bytes: usize,
+    /// The most steps that the path of one field has taken.
+    pub(crate) path_steps: u32,
     /// The fields that it has left out, because a write has not changed them.
     pub(crate) unchanged: Vec<FieldId>,
     /// Whether the index holds these values already. No path of theirs may run out of steps then.
@@ -83,10 +85,8 @@ impl Analysis {
         document: &impl Document,
         spent: &mut u64,
     ) -> Result<(), Error> {
-        let has_patterns = field.path.as_ref().is_some_and(Path::has_patterns);
-        let least = if has_patterns { PATH_STEPS_WITH_PATTERNS } else { PATH_STEPS };
-        let most = least + document.bytes() as u64 * PATH_STEPS_A_BYTE;
-        let steps = &mut Steps::new(if self.is_repeated { u64::MAX } else { most });
+        let most = if self.is_repeated { u64::MAX } else { allowed_steps(field, document) };
+        let steps = &mut Steps::new(most);
         let values = values_of(field, document, steps).and_then(|values| {
             let is_missing = values.is_none() && is_missing(field, document, steps)?;
             Ok((values, is_missing))
@@ -96,6 +96,7 @@ impl Analysis {
             other => other,
         });
         *spent += steps.taken();
+        self.path_steps = self.path_steps.max(steps.taken().try_into().unwrap_or(u32::MAX));
         let searchable = values.and_then(|(values, is_missing)| match values {
             Some(values) => self.add(field, &values, spent),
             None => Ok(Vec::from_iter(is_missing.then_some(Searchable::Missing))),
@@ -177,12 +178,25 @@ impl Analysis {
     }
 }
 
+/// The steps that the path of a field may take in a document.
+fn allowed_steps(field: &Field, document: &impl Document) -> u64 {
+    let has_patterns = field.path.as_ref().is_some_and(Path::has_patterns);
+    let least = if has_patterns { PATH_STEPS_WITH_PATTERNS } else { PATH_STEPS };
+    least + document.bytes() as u64 * PATH_STEPS_A_BYTE
+}
+
 /// Whether a field certainly has the same values in two versions of a large JSON document. For a
-/// small one, to find that out would take as long as to read the field.
-pub(crate) fn is_unchanged<D: Document>(field: &Field, versions: [&D; 2], spent: &mut u64) -> bool {
+/// small one, to find that out would take as long as to read the field. No path has taken more
+/// than `path_steps` in the old version.
+pub(crate) fn is_unchanged<D: Document>(
+    field: &Field,
+    versions: [&D; 2],
+    path_steps: u32,
+    spent: &mut u64,
+) -> bool {
     let Some(path) = &field.path else { return false };
     // A smaller document allows fewer steps, which a costly path may exceed.
-    if versions[1].bytes() < versions[0].bytes() && path.plain_steps().is_none() {
+    if u64::from(path_steps) > allowed_steps(field, versions[1]) / 2 {
         return false;
     }
     let roots = versions.map(Document::root);

@@ -251,7 +251,7 @@ impl Keys<'_> {
         if self.store.has_event_setting() {
             self.note_creation(key, false);
         }
-        self.store.set(key, &[], None, self.applying.version);
+        self.store.create(key, self.applying.version);
     }
 
     /// Removes a key, also one that has ended.

@@ -274,6 +274,13 @@ impl Store {
         self.set_content(key, Content::Text(Text::Whole(value)), expires_at, version);
     }
 
+    /// Gives a key an empty string. Watchers see only the splice that has to follow.
+    pub(crate) fn create(&mut self, key: Key<'_>, version: Version) {
+        let content = Content::Text(Text::Whole(&[]));
+        let deadline = Deadline::NEVER;
+        self.table_mut(key.keyspace).set(Entry { key: key.name, content, deadline, version });
+    }
+
     /// Like [`Store::set`], for any value. Blocks and pages are shared, not copied.
     #[inline(always)]
     fn set_content(

@@ -25,6 +25,8 @@ pub(super) struct Entry<D> {
     pub(super) length: u32,
     /// What its values count towards the limit of a document.
     pub(super) indexed_bytes: u32,
+    /// No path of a field has taken more steps.
+    pub(super) path_steps: u32,
     /// `field | length u16 | bytes` for each number, and for each text or tag with SORTABLE,
     /// in the order of the fields.
     kept: Box<[u8]>,
@@ -67,6 +69,8 @@ impl<D: Document> Entry<D> {
             }
         }
         let kept = kept.into();
+        let skipped = old.filter(|_| !analysis.unchanged.is_empty());
+        let path_steps = analysis.path_steps.max(skipped.map_or(0, |old| old.path_steps));
         Self {
             key,
             document,
@@ -74,6 +78,7 @@ impl<D: Document> Entry<D> {
             is_over_limit: false,
             length: 0,
             indexed_bytes: 0,
+            path_steps,
             kept,
         }
     }
@@ -88,6 +93,7 @@ impl<D: Document> Entry<D> {
             is_over_limit,
             length: 0,
             indexed_bytes: 0,
+            path_steps: 0,
             kept: Box::default(),
         }
     }

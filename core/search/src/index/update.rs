@@ -173,7 +173,7 @@ impl<R: Records, D: Document> Index<R, D> {
         if let Some(old) = self.indexed_entry(id) {
             if let (Some(new), Ok(after)) = (&reading.document, &mut reading.after)
                 && reading.may_skip
-                && is_unchanged(field, [&old.document, new], &mut spent)
+                && is_unchanged(field, [&old.document, new], old.path_steps, &mut spent)
             {
                 reading.before.skip();
                 after.skip();

@@ -305,6 +305,19 @@ fn a_document_that_shrinks_fails_as_if_it_had_always_been_small() {
 }
 
 #[test]
+fn a_document_that_shrinks_is_not_read_again_for_that() {
+    let document = |state: &str| {
+        let plain =
+            json(&format!(r#"{{"state":"{state}","tags":[{}"b"]}}"#, r#""a","#.repeat(200)));
+        Value { tree: Some(Tree::new(&plain.text, Cutting { run_bytes: 256, seed: 1 })), ..plain }
+    };
+    let long = "closed".repeat(200);
+    let mut index = index_of("ON JSON SCHEMA $.tags[*] AS tags TAG", [("k", document(&long))]);
+    let grown = index.update(b"k", Some(document(&format!("{long}!!"))));
+    assert_eq!(index.update(b"k", Some(document(&long))), grown);
+}
+
+#[test]
 fn the_copies_of_a_value_in_a_hit_are_bounded() {
     let document = json(&format!(r#"{{"s":"\n{}"}}"#, "x".repeat(RESULT_BYTES / 3)));
     let index = index_of("ON JSON SCHEMA $.t AS t TAG", [("k", document)]);

@@ -29,6 +29,15 @@ fn changes_come_from_any_place_and_those_of_one_write_together() {
 }
 
 #[test]
+fn a_part_that_creates_its_string_is_one_change() {
+    check_story(
+        "SETRANGE a 0 xy -> :2
+         BITFIELD b SET u8 0 122 -> *1 :0
+         CHANGES 1 0 -> *2 :2 *2 *5 :1 $3 set $1 a $2 xy :-1 *5 :2 $3 set $1 b $1 z :-1",
+    );
+}
+
+#[test]
 fn forgotten_changes_are_an_error() {
     let mut leader = Leader::new();
     for number in 0..200 {

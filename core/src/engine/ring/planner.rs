@@ -110,7 +110,8 @@ impl Planner {
             self.planned = None;
             return;
         };
-        if self.planning
+        // All commands wait for the rise of an old ring, so that waits for no plan.
+        if self.planning && context.ring.is_ready()
             || replica.base.applied() < replica.base.raft().log.last()
             || replica.base.is_proposing()
         {
@@ -156,7 +157,9 @@ impl Planner {
                 propose(&first, &changes, replica, context);
             });
         }
-        self.plan(Arc::clone(ring), context);
+        if !self.planning {
+            self.plan(Arc::clone(ring), context);
+        }
     }
 
     /// Begins a plan, unless the last one had the same inputs.
