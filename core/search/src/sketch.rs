@@ -224,7 +224,9 @@ fn butterflies(numbers: &mut [f64], span: usize) {
     for pair in numbers.chunks_exact_mut(2 * span) {
         let (low, high) = pair.split_at_mut(span);
         for (low, high) in low.iter_mut().zip(high) {
-            (*low, *high) = (*low + *high, *low - *high);
+            let difference = *low - *high;
+            *low += *high;
+            *high = difference;
         }
     }
 }

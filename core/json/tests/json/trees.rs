@@ -160,7 +160,8 @@ fn a_tree_has_the_matches_the_results_and_the_steps_of_its_text() {
             check_names(edited.root());
             check_unchanged(dice, [tree.root(), edited.root()]);
             versions.push((tree, text));
-            (tree, text) = (edited, result);
+            tree = edited;
+            text = result;
             if dice.below(8) == 0 {
                 versions.clear();
                 tree.relocate(0..text.len());
