@@ -23,6 +23,8 @@ pub(crate) struct Prober {
     round: Vec<NodeId>,
     /// The members that have had their turn in this round.
     visited: BTreeSet<NodeId>,
+    /// The suspects that were probed out of turn since another member had its turn.
+    out_of_turn: BTreeSet<NodeId>,
     probe: Option<Probe>,
     /// When the next period begins; `None` without other members.
     next_at: Option<Instant>,
@@ -55,6 +57,7 @@ impl Prober {
         Self {
             round: Vec::new(),
             visited: BTreeSet::new(),
+            out_of_turn: BTreeSet::new(),
             probe: None,
             next_at: None,
             sequence,
@@ -88,6 +91,7 @@ impl Prober {
         self.next_at = None;
         self.round.clear();
         self.visited.clear();
+        self.out_of_turn.clear();
     }
 
     /// A new sequence number for a ping.
@@ -130,11 +134,20 @@ impl Prober {
     }
 
     /// The next member to probe: a suspect that this node could confirm, else the next one in the
-    /// round.
+    /// round. A suspect goes first only once, or those that keep refuting would halt the round.
     fn next_target(&mut self, own: NodeId, view: &View) -> Option<NodeId> {
-        if let Some(suspect) = view.unconfirmed() {
+        if let Some(suspect) = view.unconfirmed().find(|it| !self.out_of_turn.contains(it)) {
+            self.out_of_turn.insert(suspect);
             return Some(suspect);
         }
+        let next = self.next_in_round(own, view)?;
+        if !self.out_of_turn.contains(&next) {
+            self.out_of_turn.clear();
+        }
+        Some(next)
+    }
+
+    fn next_in_round(&mut self, own: NodeId, view: &View) -> Option<NodeId> {
         // The rest of this round may have no live member. If a new round has none, there is none.
         for _ in 0..2 {
             while let Some(node) = self.round.pop() {

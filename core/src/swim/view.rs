@@ -224,11 +224,11 @@ impl View {
             .map(|(&node, entry)| (node, entry.precedence))
     }
 
-    /// The first suspect that this node could still confirm.
-    pub(crate) fn unconfirmed(&self) -> Option<NodeId> {
+    /// The suspects that this node could still confirm.
+    pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = NodeId> {
         // Deadlines include all suspects and dead members. Those of suspects are nearly always
         // first.
-        self.deadlines.iter().map(|&(_, node)| node).take(16).find(|&node| {
+        self.deadlines.iter().map(|&(_, node)| node).take(16).filter(|&node| {
             let suspicion = self.entries.get(&node).and_then(|entry| entry.suspicion.as_ref());
             node != self.own
                 && suspicion.is_some_and(|held| {
