@@ -97,7 +97,7 @@ pub fn stem(word: &str) -> String {
 }
 
 /// The beginning that all words with a stem share. The rules change no letter but the last one,
-/// except in "dying" and its like.
+/// except in "dying" and its like. If such a word goes on, it does so with a letter from a to z.
 pub(crate) fn root_of(stem: &str) -> &str {
     match stem.as_bytes() {
         b"die" | b"lie" | b"tie" => &stem[..1],
@@ -224,9 +224,10 @@ impl Word {
         endings.into_iter().filter(|it| self.ends_with(it)).max_by_key(|it| it.len())
     }
 
+    #[inline]
     fn ends_with(&self, ending: &str) -> bool {
-        let last = self.letters.iter().rev().take(ending.len());
-        last.copied().eq(ending.chars().rev())
+        let mut pairs = self.letters.iter().rev().zip(ending.bytes().rev());
+        pairs.all(|(own, other)| *own == other.into()) && ending.len() <= self.letters.len()
     }
 
     fn start_of(&self, ending: &str) -> usize {

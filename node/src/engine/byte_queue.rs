@@ -1,8 +1,12 @@
 //! A queue of bytes in chunks, so that it never moves them and holds little more than their length.
 
 use std::collections::VecDeque;
+use std::io::IoSlice;
 use std::ops::Deref;
 use std::sync::Arc;
+
+/// The chunks that one system call sends, at most.
+const SLICES_MAX: usize = 128;
 
 /// Bytes in chunks of at most `MOST` bytes, except those that were added whole or are shared.
 #[derive(Debug, Default)]
@@ -67,23 +71,15 @@ impl<const MOST: usize> ByteQueue<MOST> {
         }
     }
 
-    /// The next bytes to send, behind the first `sent` ones. Short chunks are copied into `joined`,
-    /// so that each does not cost a system call.
-    pub(super) fn next<'p>(&'p self, sent: usize, joined: &'p mut Vec<u8>) -> Option<&'p [u8]> {
-        let first = &self.queue.front()?[sent..];
-        if first.len() >= MOST / 4 || self.queue.len() == 1 {
-            return Some(first);
-        }
-        joined.clear();
-        joined.reserve_exact(MOST.min(self.len - sent));
-        joined.extend_from_slice(first);
-        for chunk in self.queue.iter().skip(1) {
-            joined.extend_from_slice(&chunk[..chunk.len().min(MOST - joined.len())]);
-            if joined.len() == MOST {
-                break;
-            }
-        }
-        Some(joined)
+    /// At most `most` bytes behind the first `sent` ones, for one system call.
+    pub(super) fn slices(&self, mut sent: usize, mut most: usize) -> Vec<IoSlice<'_>> {
+        let slices = self.queue.iter().take(SLICES_MAX).map_while(|chunk| {
+            let unsent = &chunk[std::mem::take(&mut sent)..];
+            let slice = (most > 0).then(|| &unsent[..unsent.len().min(most)])?;
+            most -= slice.len();
+            Some(IoSlice::new(slice))
+        });
+        slices.collect()
     }
 
     /// Takes the first chunk, if it has at most `most` bytes.

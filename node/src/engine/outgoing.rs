@@ -1,6 +1,6 @@
 //! The bytes that a connection has not sent yet.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::task::{Context, Poll, Waker};
 
 use super::byte_queue::{ByteQueue, Chunk};
@@ -107,7 +107,7 @@ impl Outgoing {
             return Ok(());
         }
         while !bytes.is_empty() {
-            match stream.poll_write(&mut Context::from_waker(waker), bytes)? {
+            match stream.poll_write(&mut Context::from_waker(waker), &[IoSlice::new(bytes)])? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(count) => bytes = &bytes[count..],
                 Poll::Pending => {
@@ -124,14 +124,13 @@ impl Outgoing {
     pub(super) fn flush(&mut self, stream: &mut Stream, waker: &Waker) -> io::Result<()> {
         let mut context = Context::from_waker(waker);
         let mut left = SENT_AT_ONCE;
-        let mut joined = Vec::new();
-        while let Some(bytes) = self.chunks.next(self.offset, &mut joined) {
+        while !self.chunks.is_empty() {
             if left == 0 {
                 waker.wake_by_ref();
                 return Ok(());
             }
-            let bytes = &bytes[..bytes.len().min(left)];
-            let count = match stream.poll_write(&mut context, bytes)? {
+            let slices = self.chunks.slices(self.offset, left);
+            let count = match stream.poll_write(&mut context, &slices)? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(count) => count,
                 Poll::Pending => return Ok(()),

@@ -1,6 +1,6 @@
 //! A socket or a pipe, which one thread reads and writes.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -81,11 +81,11 @@ impl Stream {
     pub(super) fn poll_write(
         &mut self,
         context: &mut Context<'_>,
-        bytes: &[u8],
+        slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Socket(socket) => net::poll_write(socket, context, bytes),
-            Self::Local { pipe, .. } => net::poll_write(pipe, context, bytes),
+            Self::Socket(socket) => net::poll_write(socket, context, slices),
+            Self::Local { pipe, .. } => net::poll_write(pipe, context, slices),
         }
     }
 

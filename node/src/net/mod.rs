@@ -16,7 +16,7 @@ mod standby;
 mod stream;
 
 use std::future::Future;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -94,9 +94,13 @@ pub(crate) fn poll_read<S: AsyncRead + Unpin>(
 pub(crate) fn poll_write<S: AsyncWrite + Unpin>(
     stream: &mut S,
     context: &mut Context<'_>,
-    bytes: &[u8],
+    slices: &[IoSlice<'_>],
 ) -> Poll<io::Result<usize>> {
-    let written = Pin::new(&mut *stream).poll_write(context, bytes);
+    let written = match slices {
+        // `send` costs less than `writev`, which goes through the kernel's layer of files.
+        [bytes] => Pin::new(&mut *stream).poll_write(context, bytes),
+        _ => Pin::new(&mut *stream).poll_write_vectored(context, slices),
+    };
     if let Poll::Ready(Ok(_)) = written {
         // A real socket has no buffer to flush, but a simulated one sends only then.
         if let Poll::Ready(Err(error)) = Pin::new(stream).poll_flush(context) {

@@ -265,9 +265,13 @@ impl TlsStream {
     }
 
     /// Takes bytes only after all earlier ones are sent, so that no more than one buffer waits.
-    fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
         ready!(self.poll_drain(context))?;
-        let taken = self.session.writer().write(bytes)?;
+        let taken = self.session.writer().write_vectored(slices)?;
         if let Poll::Ready(Err(error)) = self.poll_drain(context) {
             return Poll::Ready(Err(error));
         }
@@ -300,7 +304,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(tcp) => Pin::new(tcp).poll_write(context, bytes),
-            Self::Tls(tls) => tls.poll_write(context, bytes),
+            Self::Tls(tls) => tls.poll_write(context, &[IoSlice::new(bytes)]),
         }
     }
 
@@ -311,10 +315,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(tcp) => Pin::new(tcp).poll_write_vectored(context, slices),
-            Self::Tls(tls) => {
-                let first = slices.iter().find(|slice| !slice.is_empty());
-                tls.poll_write(context, first.map_or(&[], |slice| slice))
-            }
+            Self::Tls(tls) => tls.poll_write(context, slices),
         }
     }
 

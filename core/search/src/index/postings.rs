@@ -34,7 +34,7 @@ const COUNT_STEPS: usize = 1;
 const PHRASE_STEPS: usize = 16;
 /// The bytes of positions that a posting is expected to have. A longer one counts its own steps.
 const USUAL_BYTES: usize = 8;
-/// The lists of occurrences that a reader remembers, and the steps for using one of those again.
+/// The terms and the phrases that a reader remembers, and the steps for using an item again.
 const REMEMBERED_MAX: usize = 16;
 const REMEMBERED_STEPS: usize = 2;
 /// The steps for splitting a byte of a text into words.
@@ -54,10 +54,12 @@ pub(super) struct Occurrence {
     pub(super) count: u32,
 }
 
-/// All occurrences of the first phrases that a reader has looked for. A query needs them up to
-/// three times: for its statistics, its matches and their scores.
+/// The records of the first terms, and all occurrences of the first phrases, that a reader has
+/// looked for. A query needs them up to three times: for its statistics, its matches and their
+/// scores.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
+    terms: Vec<(Term, FieldId, Rc<[Run]>)>,
     phrases: Vec<(Phrase, FieldId, Rc<Vec<Occurrence>>)>,
 }
 
@@ -260,43 +262,71 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
     }
 
     /// The records of each word or tag that a term stands for.
-    fn runs(&mut self, field: FieldId, term: &Term) -> Result<Vec<Run>, Error> {
-        let mut ranks = self.candidates(field, term)?;
-        let matching = self.matching(field, term);
-        let text = term.text.as_str();
-        if matching == Matching::Exact {
-            return Ok(vec![Run { head: record::term(field, text), ranks }]);
+    fn runs(&mut self, field: FieldId, term: &Term) -> Result<Rc<[Run]>, Error> {
+        if self.matching(field, term) == Matching::Exact {
+            let ranks = self.candidates(field, term)?;
+            return Ok([Run { head: record::term(field, &term.text), ranks }].into());
         }
-        let own_stem = if matching == Matching::Stem { self.stem(text)? } else { String::new() };
-        let mut runs = Vec::new();
-        while !ranks.is_empty() {
-            let run = self.first_run(ranks.clone())?;
-            ranks.start = run.ranks.end;
-            let word = record::term_in(&run.head);
-            if let Matching::Fuzzy(edits) = matching {
-                self.spend(3_usize.pow(edits.into()) * (EDIT_STEPS + word.len().min(text.len())))?;
-            }
-            let fits = match matching {
-                Matching::Stem => self.stem(word)? == own_stem,
-                _ => term.fits(word),
-            };
-            runs.extend(fits.then_some(run));
+        let terms = &self.remembered.terms;
+        let known = terms.iter().find(|(other, own, _)| *own == field && other == term);
+        if let Some(runs) = known.map(|(.., runs)| Rc::clone(runs)) {
+            self.spend(runs.len() * REMEMBERED_STEPS)?;
+            return Ok(runs);
+        }
+        let runs: Rc<[Run]> = match term.matching {
+            Matching::Stem => self.runs_with_stem(field, &term.text)?.into(),
+            _ => self.runs_that_fit(field, term)?.into(),
+        };
+        if self.remembered.terms.len() < REMEMBERED_MAX {
+            self.remembered.terms.push((term.clone(), field, Rc::clone(&runs)));
         }
         Ok(runs)
     }
 
-    /// The run at the beginning of some records. Most terms are rare, and need no search.
-    fn first_run(&mut self, ranks: Range<usize>) -> Result<Run, Error> {
+    /// Passes only the words that go on with a letter. Countless numbers begin as 1 does.
+    fn runs_with_stem(&mut self, field: FieldId, word: &str) -> Result<Vec<Run>, Error> {
+        let own_stem = self.stem(word)?;
+        let root = root_of(&own_stem);
+        let going_on = |letter: u8| [record::terms_from(field, root), vec![letter]].concat();
+        let alone = self.ranks_with(&record::term(field, root))?;
+        let longer = self.ranks_with(&going_on(b'a'))?.start..self.ranks_with(&going_on(b'z'))?.end;
+        let mut runs = Vec::new();
+        for mut ranks in [alone, longer] {
+            while let Some(run) = self.take_run(&mut ranks)? {
+                let fits = self.stem(record::term_in(&run.head))? == own_stem;
+                runs.extend(fits.then_some(run));
+            }
+        }
+        Ok(runs)
+    }
+
+    fn runs_that_fit(&mut self, field: FieldId, term: &Term) -> Result<Vec<Run>, Error> {
+        let mut ranks = self.candidates(field, term)?;
+        let mut runs = Vec::new();
+        while let Some(run) = self.take_run(&mut ranks)? {
+            let word = record::term_in(&run.head);
+            if let Matching::Fuzzy(edits) = term.matching {
+                let bytes = word.len().min(term.text.len());
+                self.spend(3_usize.pow(edits.into()) * (EDIT_STEPS + bytes))?;
+            }
+            runs.extend(term.fits(word).then_some(run));
+        }
+        Ok(runs)
+    }
+
+    /// Takes the first run off some records. Most terms are rare, and need no search.
+    fn take_run(&mut self, rest: &mut Range<usize>) -> Result<Option<Run>, Error> {
         let index = self.index;
-        let mut records = index.records.walk(ranks.clone());
-        let head = record::head_of(records.next().expect("there are records"));
+        let mut records = index.records.walk(rest.clone());
+        let Some(head) = records.next().map(record::head_of) else { return Ok(None) };
         let more = records.take(SHORT_RUN).take_while(|it| it.starts_with(head)).count();
         self.spend(TERM_STEPS + head.len() + more * VISIT_STEPS)?;
         let ranks = match more {
             SHORT_RUN => self.ranks_with(head)?,
-            _ => ranks.start..ranks.start + 1 + more,
+            _ => rest.start..rest.start + 1 + more,
         };
-        Ok(Run { head: head.to_vec(), ranks })
+        rest.start = ranks.end;
+        Ok(Some(Run { head: head.to_vec(), ranks }))
     }
 
     /// The records among which those of a term lie.

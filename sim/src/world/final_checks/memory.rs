@@ -1,8 +1,11 @@
 //! All memory of clients returns once they leave.
 
 use crate::check::within_budget;
-use crate::queue::SECOND;
+use crate::queue::{SECOND, Time};
 use crate::world::World;
+
+/// A cursor outlives its connection by at most this long: see `docs/aggregations.md`.
+const CURSOR_IDLE_MAX: Time = 300 * SECOND;
 
 /// Disconnects all clients of a whole cluster, and waits until no engine holds anything for them.
 pub(in crate::world) fn check_memory(world: &mut World) {
@@ -14,7 +17,9 @@ pub(in crate::world) fn check_memory(world: &mut World) {
         clients!(world).disconnect_client(client);
     }
     world.run_until(world.machines.now + SECOND);
-    world.run_while(world.machines.now + 20 * SECOND, |world| first_leak(world).is_none());
+    let cursors = if world.options.workload.search { CURSOR_IDLE_MAX } else { 0 };
+    let deadline = world.machines.now + 20 * SECOND + cursors;
+    world.run_while(deadline, |world| first_leak(world).is_none());
     if let Some(what) = first_leak(world) {
         world.report_violation(within_budget::RETURNED, what);
     }
