@@ -271,3 +271,50 @@ impl Swim {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use core::net::{Ipv4Addr, SocketAddr};
+
+    use super::*;
+    use crate::cluster::GossipTiming;
+    use crate::rng::Seed;
+    use crate::swim::member::Update;
+
+    #[test]
+    fn suspects_that_stay_unconfirmed_do_not_halt_the_round() {
+        let now = Instant(1);
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        let own = Member {
+            node: NodeId(1),
+            address,
+            liveness: Liveness::Alive,
+            incarnation: 1,
+            fingerprint: 0,
+            about: Vec::new(),
+            since: now,
+        };
+        let mut view = View::new(own, GossipTiming::default());
+        for node in (2..=6).map(NodeId) {
+            let alive = Update {
+                node,
+                incarnation: 1,
+                liveness: Liveness::Alive,
+                address,
+                fingerprint: 0,
+                about: &[],
+                suspected_by: Vec::new(),
+                gone_seconds: 0,
+            };
+            view.apply(&alive, now);
+        }
+        view.suspect(NodeId(2), 1, NodeId(6), now);
+        view.suspect(NodeId(3), 1, NodeId(6), now);
+
+        let mut prober = Prober::new(0, Chance::new(Seed::from_number(1), 0));
+        let mut next = || prober.next_target(NodeId(1), &view).unwrap().0;
+        assert_eq!([next(), next()], [2, 3], "suspects go first");
+        let later: BTreeSet<u32> = (0..15).map(|_| next()).collect();
+        assert_eq!(later, (2..=6).collect());
+    }
+}

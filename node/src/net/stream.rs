@@ -356,7 +356,7 @@ impl Read for Socket<'_, '_> {
 
 impl Write for Socket<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        at_once(poll_write(self.tcp, self.context, bytes))
+        at_once(poll_write(self.tcp, self.context, &[IoSlice::new(bytes)]))
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
