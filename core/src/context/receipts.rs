@@ -242,7 +242,7 @@ impl Context<'_> {
     pub(crate) fn on_delivery(&mut self, from: NodeId, delivery: Delivery) {
         match delivery {
             Delivery::AskReceipt { life, number } => self.on_ask_receipt(from, life, number),
-            Delivery::Receipt { life, number } => self.on_receipt(from, life, number),
+            Delivery::Delivered { life, number } => self.on_receipt(from, life, number),
             Delivery::Skipped(node) => self.on_skipped(node),
         }
     }
@@ -253,7 +253,7 @@ impl Context<'_> {
             self.on_lost_messages(from);
         }
         let round = self.receipts.engines.covering();
-        self.receipts.owed.push_back((round, from, Delivery::Receipt { life, number }));
+        self.receipts.owed.push_back((round, from, Delivery::Delivered { life, number }));
     }
 
     fn on_receipt(&mut self, from: NodeId, life: Life, number: u64) {

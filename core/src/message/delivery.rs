@@ -14,8 +14,8 @@ use crate::ids::{Life, NodeId};
 pub(crate) enum Delivery {
     /// From a leader in this life, behind its message with this number.
     AskReceipt { life: Life, number: u64 },
-    /// The answer: the subscribers have all these messages, or are closed.
-    Receipt { life: Life, number: u64 },
+    /// The receipt: the subscribers have all these messages, or are closed.
+    Delivered { life: Life, number: u64 },
     /// The subscribers of this node may lack messages. The receiver has to tell it.
     Skipped(NodeId),
 }
@@ -24,7 +24,7 @@ impl Delivery {
     pub(super) fn put(self, buffer: &mut Vec<u8>) -> usize {
         let (verb, life, number) = match self {
             Self::AskReceipt { life, number } => (0, life, number),
-            Self::Receipt { life, number } => (1, life, number),
+            Self::Delivered { life, number } => (1, life, number),
             Self::Skipped(node) => (2, Life(0), node.0.into()),
         };
         let start = begin(buffer, DELIVERY);
@@ -37,7 +37,7 @@ impl Delivery {
     pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         Ok(match (reader.u8()?, Life(reader.u64()?), reader.u64()?) {
             (0, life, number) => Self::AskReceipt { life, number },
-            (1, life, number) => Self::Receipt { life, number },
+            (1, life, number) => Self::Delivered { life, number },
             (2, Life(0), node) => Self::Skipped(NodeId(node.try_into().map_err(|_| Malformed)?)),
             _ => return Err(Malformed),
         })

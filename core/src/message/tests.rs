@@ -233,7 +233,7 @@ fn messages_about_channels_come_back() {
     }));
     check(&Message::MessagesLost);
     check(&Message::Delivery(super::Delivery::AskReceipt { life: Life(2), number: 4 }));
-    check(&Message::Delivery(super::Delivery::Receipt { life: Life(2), number: 4 }));
+    check(&Message::Delivery(super::Delivery::Delivered { life: Life(2), number: 4 }));
     check(&Message::Delivery(super::Delivery::Skipped(NodeId(3))));
 }
 

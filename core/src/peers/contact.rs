@@ -131,13 +131,18 @@ impl Peers {
     /// Takes a verdict of the gossip.
     pub(crate) fn set_gossip(&mut self, node: NodeId, up: bool) {
         let at = node.0 as usize;
-        self.up_by_gossip.resize(self.up_by_gossip.len().max(at + 1), false);
-        self.up_by_gossip[at] = up;
+        self.up_by_gossip.resize(self.up_by_gossip.len().max(at + 1), None);
+        self.up_by_gossip[at] = Some(up);
     }
 
     /// Whether the gossip knows a node, and has not declared it dead.
     pub(crate) fn is_up_by_gossip(&self, node: NodeId) -> bool {
-        self.up_by_gossip.get(node.0 as usize).is_some_and(|up| *up)
+        self.gossip_on(node) == Some(true)
+    }
+
+    /// Whether neither the gossip nor heartbeats say anything about a node yet.
+    pub(crate) fn is_unknown(&self, node: NodeId, now: Instant) -> bool {
+        self.gossip_on(node).is_none() && !self.should_hear(node, now)
     }
 
     /// Judges a node by its heartbeats if this node should get any, else by the gossip.
@@ -147,13 +152,21 @@ impl Peers {
         now: Instant,
         test: fn(&Self, NodeId) -> bool,
     ) -> bool {
-        let sure = |peer: &Peer| peer.contact.is_open() && !peer.is_being_contacted(now);
-        test(self, node) || (!self.peer(node).is_some_and(sure) && self.is_up_by_gossip(node))
+        test(self, node) || (!self.should_hear(node, now) && self.is_up_by_gossip(node))
     }
 
     /// Whether a node runs, hears this one, and has a disk that keeps up.
     pub(crate) fn seems_fit(&self, node: NodeId, now: Instant) -> bool {
         self.seems(node, now, |peers, node| peers.connected(node) && peers.fit(node))
+    }
+
+    fn gossip_on(&self, node: NodeId) -> Option<bool> {
+        *self.up_by_gossip.get(node.0 as usize)?
+    }
+
+    /// Whether the silence of a node means that it is not reached.
+    fn should_hear(&self, node: NodeId, now: Instant) -> bool {
+        self.peer(node).is_some_and(|peer| peer.contact.is_open() && !peer.is_being_contacted(now))
     }
 
     fn edit_contact(&mut self, node: NodeId, now: Instant, edit: impl FnOnce(&mut Contact)) {

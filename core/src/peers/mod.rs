@@ -168,8 +168,8 @@ pub(crate) struct Peers {
     unlinked: Vec<u8>,
     /// Whether the cluster is too large for heartbeats between all nodes.
     pub(crate) large: bool,
-    /// By node.
-    up_by_gossip: Vec<bool>,
+    /// By node. `None`: the gossip has not told of it yet.
+    up_by_gossip: Vec<Option<bool>>,
     /// The levels that nodes have announced, in the order of the nodes.
     levels: Vec<(NodeId, Level)>,
     /// See [`Peers::hasten`].

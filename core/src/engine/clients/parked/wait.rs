@@ -424,15 +424,17 @@ impl Waits {
     }
 }
 
-/// A voter of a partition that this node does not hear.
+/// A voter of a partition that this node does not hear, although it has had the time to.
 pub(in crate::engine::clients) fn silent_voter(
     id: PartitionId,
     context: &Context<'_>,
 ) -> Option<NodeId> {
-    let is_heard = |node| {
-        node == context.config.node || context.peers.seems(node, context.now.mono, Peers::connected)
-    };
-    context.ring.row(id).voters().iter().copied().find(|node| !is_heard(*node))
+    let now = context.now.mono;
+    context.ring.row(id).voters().iter().copied().find(|&node| {
+        node != context.config.node
+            && !context.peers.seems(node, now, Peers::connected)
+            && !context.peers.is_unknown(node, now)
+    })
 }
 
 /// Reads the wanted count and the timeout in milliseconds. `Err` is the text to answer.

@@ -34,11 +34,21 @@ impl Clients {
             if let Some(node) = written.iter().find_map(|id| silent_voter(*id, context)) {
                 return refuse(&asked, node.0, context);
             }
+            contact_unknown_voters(&written, context);
             let before = asked.ticket;
             asked.ticket = context.sessions.step_back(before);
             self.parked.waits.await_all(before, &written, context);
         }
         self.start_in_turn(&asked, gathers, partitions, context);
+    }
+}
+
+/// The gossip never tells of a node that died long before this one started.
+fn contact_unknown_voters(written: &BTreeSet<PartitionId>, context: &mut Context<'_>) {
+    for &node in written.iter().flat_map(|id| context.ring.row(*id).voters()) {
+        if context.peers.is_unknown(node, context.now.mono) {
+            context.need(node);
+        }
     }
 }
 
