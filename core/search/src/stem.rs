@@ -76,6 +76,10 @@ const SUFFIXES: [&str; 18] = [
     "iti", "ive", "ize", "ment", "ous",
 ];
 
+/// The first and the last of the bytes with which a word may go on behind the [root](root_of) of
+/// its stem.
+pub(crate) const ENDINGS_BEGIN_WITH: [(u8, u8); 2] = [(b'\'', b'\''), (b'a', b'z')];
+
 /// The stem of a word in lower case.
 pub fn stem(word: &str) -> String {
     if let Some((_, stem)) = IRREGULAR.iter().find(|(irregular, _)| *irregular == word) {
@@ -83,6 +87,7 @@ pub fn stem(word: &str) -> String {
     }
     let mut word = Word::new(word);
     if word.letters.len() > 2 {
+        word.cut_possessive();
         word.cut_plural();
         if !NO_VERBS.iter().any(|it| it.chars().eq(word.letters.iter().copied())) {
             word.cut_tense();
@@ -97,7 +102,7 @@ pub fn stem(word: &str) -> String {
 }
 
 /// The beginning that all words with a stem share. The rules change no letter but the last one,
-/// except in "dying" and its like. If such a word goes on, it does so with a letter from a to z.
+/// except in "dying" and its like.
 pub(crate) fn root_of(stem: &str) -> &str {
     match stem.as_bytes() {
         b"die" | b"lie" | b"tie" => &stem[..1],
@@ -134,6 +139,14 @@ impl Word {
         Self { letters, first_region, second_region }
     }
 
+    /// Step 0. Only an escaped apostrophe is part of a word.
+    fn cut_possessive(&mut self) {
+        let start = self.longest(["'", "'s", "'s'"]).map(|ending| self.start_of(ending));
+        if let Some(start @ 1..) = start {
+            self.letters.truncate(start);
+        }
+    }
+
     /// Step 1a.
     fn cut_plural(&mut self) {
         let Some(ending) = self.longest(["sses", "ied", "ies", "us", "ss", "s"]) else { return };
@@ -141,7 +154,7 @@ impl Word {
         match ending {
             "sses" => self.replace(start, "ss"),
             "ied" | "ies" => self.replace(start, if start > 1 { "i" } else { "ie" }),
-            "s" if self.has_vowel_before(start - 1) => self.replace(start, ""),
+            "s" if self.has_vowel_before(start.saturating_sub(1)) => self.replace(start, ""),
             _ => {}
         }
     }

@@ -94,7 +94,15 @@ impl Clients<'_> {
                 machines.all_partitions().any(|id| self.has_had_outage(node, id, sent.0))
             }
             Seen::RingOutage => self.has_had_outage(node, PartitionId::RING, earlier),
-            Seen::RingUnsaved => self.has_been_saving_ring(client, earlier),
+            Seen::RingUnsaved => {
+                self.has_been_saving_ring(self.connections.place_of(client), earlier)
+            }
+            Seen::MajorityWithoutRing => consensus.any(|id| {
+                let voters = machines.rings.newest().row(*id).voters();
+                let places = voters.iter().map(|it| (it.0 as usize - 1, machines.engine_of(*id)));
+                2 * places.filter(|it| self.has_been_saving_ring(*it, earlier)).count()
+                    >= voters.len()
+            }),
             Seen::UsersOutOfReach => self.are_users_out_of_reach(client, pending),
             Seen::IndexLoad => {
                 self.connections.loads.may_have_held(earlier.saturating_sub(self.time_to_notice()))
@@ -161,9 +169,8 @@ impl Clients<'_> {
         is_small && (has_moved || engines.any(|it| !it.work.is_empty()))
     }
 
-    /// Whether a slow disk has kept the engine of a client from adopting a ring since then.
-    fn has_been_saving_ring(&self, client: usize, since: Time) -> bool {
-        let place @ (node, thread) = self.connections.place_of(client);
+    /// Whether a slow disk has kept an engine from adopting a ring since then.
+    fn has_been_saving_ring(&self, place @ (node, thread): (usize, usize), since: Time) -> bool {
         let worker = &self.machines.nodes[node].threads[thread].worker;
         let own = self.connections.readiness.of(place, self.machines);
         worker.slow_until.max(worker.snapshot_slow_until) > since

@@ -15,7 +15,7 @@ use crate::index::record::{self, Posting};
 use crate::index::sets::{self, Places};
 use crate::index::{Document, Id, PASS_STEPS, Reader, Records, SEEK_STEPS, VISIT_STEPS};
 use crate::query::{Matching, Phrase, Term};
-use crate::stem::{root_of, stem};
+use crate::stem::{ENDINGS_BEGIN_WITH, root_of, stem};
 use crate::text;
 
 /// Passing this many records takes as long as one search.
@@ -283,17 +283,22 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         Ok(runs)
     }
 
-    /// Passes only the words that go on with a letter. Countless numbers begin as 1 does.
+    /// Passes only the words that go on as an ending may. Countless numbers begin as 1 does.
     fn runs_with_stem(&mut self, field: FieldId, word: &str) -> Result<Vec<Run>, Error> {
         let own_stem = self.stem(word)?;
         let root = root_of(&own_stem);
-        let going_on = |letter: u8| [record::terms_from(field, root), vec![letter]].concat();
-        let alone = self.ranks_with(&record::term(field, root))?;
-        let longer = self.ranks_with(&going_on(b'a'))?.start..self.ranks_with(&going_on(b'z'))?.end;
+        let mut candidates = vec![self.ranks_with(&record::term(field, root))?];
+        for (first, last) in ENDINGS_BEGIN_WITH {
+            let going_on = |letter: u8| [record::terms_from(field, root), vec![letter]].concat();
+            let start = self.ranks_with(&going_on(first))?.start;
+            candidates.push(start..self.ranks_with(&going_on(last))?.end);
+        }
         let mut runs = Vec::new();
-        for mut ranks in [alone, longer] {
+        for mut ranks in candidates {
             while let Some(run) = self.take_run(&mut ranks)? {
-                let fits = self.stem(record::term_in(&run.head))? == own_stem;
+                let word = record::term_in(&run.head);
+                // "experimental" has the stem "experiment", whose own stem is "experi".
+                let fits = word == own_stem || self.stem(word)? == own_stem;
                 runs.extend(fits.then_some(run));
             }
         }

@@ -86,7 +86,7 @@ pub(crate) struct Term {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Matching {
     Exact,
-    /// All words with the same stem, unless the field has NOSTEM.
+    /// All words with the same stem, and that stem itself, unless the field has NOSTEM.
     Stem,
     Prefix,
     Suffix,

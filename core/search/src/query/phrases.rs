@@ -35,7 +35,8 @@ impl<'p> Parser<'p> {
             if quoted.is_empty() {
                 return self.empty_text(fields).map(Some);
             }
-            return Ok(Some(self.either_meaning(&text::words(quoted), Stars::default(), fields)));
+            let words = text::words(quoted);
+            return Ok(Some(self.either_meaning(&words, Stars::default(), false, fields)));
         }
         if self.take_foreign_separators() {
             // Redis takes them for a word.
@@ -68,16 +69,8 @@ impl<'p> Parser<'p> {
         if is_plain && is_bare && self.definition.is_stop_word(&word) {
             return Ok(None);
         }
-        let mut node = self.either_meaning(&[word], stars, fields);
-        if let Node::Phrase(phrase) = &mut node
-            && phrase.terms.len() == 1
-            && is_plain
-            && !self.request.is_verbatim
-            && !self.is_negated
-        {
-            phrase.terms[0].matching = Matching::Stem;
-        }
-        Ok(Some(node))
+        let has_stem = is_plain && !self.request.is_verbatim && !self.is_negated;
+        Ok(Some(self.either_meaning(&[word], stars, has_stem, fields)))
     }
 
     /// Reads the rest of `%word%`. Each pair of `%` allows one edit.
@@ -140,16 +133,26 @@ impl<'p> Parser<'p> {
         Ok(Node::Phrase(Phrase { fields: fields.clone(), terms, with_stop_words: None }))
     }
 
-    /// The words as they are, or else split at their escaped separators.
-    fn either_meaning(&self, words: &[String], stars: Stars, fields: &Fields) -> Node {
+    /// The words as they are, or else split at their escaped separators. Only a whole word
+    /// `has_stem`.
+    fn either_meaning(
+        &self,
+        words: &[String],
+        stars: Stars,
+        has_stem: bool,
+        fields: &Fields,
+    ) -> Node {
         let whole: Vec<&str> = words.iter().map(String::as_str).collect();
         let parts = whole.iter().flat_map(|word| word.split(text::is_separator));
         let parts: Vec<&str> = parts.collect();
         let split = (parts != whole).then(|| terms_of(&parts, stars));
         // No single part stands for the whole: `c\+\+` is not `c`.
         let split = split.filter(|terms| terms.len() > 1);
-        let meanings = [terms_of(&whole, stars)].into_iter().chain(split);
-        let phrases = meanings.filter_map(|terms| self.phrase_of(terms, fields));
+        let mut whole = self.phrase_of(terms_of(&whole, stars), fields);
+        if let Some(word) = whole.as_mut().filter(|_| has_stem) {
+            word.terms[0].matching = Matching::Stem;
+        }
+        let phrases = whole.into_iter().chain(split.and_then(|it| self.phrase_of(it, fields)));
         join(phrases.map(Node::Phrase).collect(), Node::Or).unwrap_or(Node::NOTHING)
     }
 

@@ -13,7 +13,7 @@ const ENDINGS: &str = "s es ss us sses ied ies y e l ll ed edly eed eedly ing in
     bling izing ably ability ibility ibly alism ality ally ancy ency ently ation ational ator \
     fully fulness iveness ivity ization izer lessly ly logy ogy ously ousness tional alize ative \
     ful ical icate icity ness able al ance ant ate ement ence ent er ible ic ion ism ity ive ize \
-    ment ous ations icalities";
+    ment ous ations icalities 's s' ies'";
 /// Words that the rules treat apart.
 const RARE: &str = "andes atlas bias cosmos dying early gently howe idly lying news only singly \
     skies skis sky tying ugly die lie tie canning earring exceed herring inning outing proceed \
@@ -61,13 +61,32 @@ fn a_word_finds_all_words_with_its_stem() {
         families.entry(stem(&word)).or_default().push(word);
     }
     let nothing = empty("STOPWORDS 0 SCHEMA f TEXT");
+    let escaped = |word: &str| word.replace('\'', r"\'");
     for (stem, words) in families {
         let mut index = nothing.clone();
         // The last one has the same beginning, but another stem.
         for word in words.iter().chain([&format!("{stem}qq")]) {
-            index.update(word.as_bytes(), Some(hash(&[("f", word)])));
+            index.update(word.as_bytes(), Some(hash(&[("f", &escaped(word))])));
         }
-        let page = search(&index, &[words[0].as_bytes(), b"LIMIT", b"0", b"0"]).unwrap();
+        let query = escaped(&words[0]);
+        let page = search(&index, &[query.as_bytes(), b"LIMIT", b"0", b"0"]).unwrap();
         assert_eq!(page.total, words.len() as u64, "{words:?}");
+    }
+}
+
+#[test]
+fn a_word_finds_its_stem_and_keeps_its_escapes() {
+    for (query, text, hits) in [
+        ("experimental", "experiment", 1),
+        ("embeddings", "embed", 1),
+        (r"e\-mails", r"e\-mail", 1),
+        (r"user\'s", "users", 1),
+        (r"-e\-mails", r"e\-mail", 1),
+        (r"e\-mails", "e mail", 0),
+        ("1", "10", 0),
+    ] {
+        let mut index = empty("SCHEMA f TEXT");
+        index.update(b"key", Some(hash(&[("f", text)])));
+        assert_eq!(search(&index, &[query.as_bytes()]).unwrap().total, hits, "{query}");
     }
 }

@@ -56,6 +56,8 @@ pub(crate) enum Seen {
     RingOutage,
     /// In that time its engine lacked the newest ring, and the disk that must store it was slow.
     RingUnsaved,
+    /// The same holds for half of the voters of its partition, or more.
+    MajorityWithoutRing,
     /// Its engine has waited for the users since its start, and their partition had an outage.
     UsersOutOfReach,
     /// A replica without another leader has built an index, or has not caught up with its log.
@@ -113,10 +115,10 @@ pub(crate) enum Seen {
 const TRANSIENT: [(&str, &[&[Seen]]); 27] = {
     use Seen::{
         AnyOutage, ClientsCrowded, DiskAwaited, EarlierOutage, ForwardLost, FullQueue, Idle,
-        IndexLoad, KindChange, LaterCommandLost, LaterWrite, LongWait, NewLife, NoReplica,
-        NodeFull, NodeMissed, Outage, QueueError, RecordLost, ReplicaBehind, ReplicaLost,
-        RingOutage, RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap, Unrepeatable,
-        UsersOutOfReach, Write,
+        IndexLoad, KindChange, LaterCommandLost, LaterWrite, LongWait, MajorityWithoutRing,
+        NewLife, NoReplica, NodeFull, NodeMissed, Outage, QueueError, RecordLost, ReplicaBehind,
+        ReplicaLost, RingOutage, RingUnsaved, Seal, StuckCutover, StuckLocks, Switch, TrackingGap,
+        Unrepeatable, UsersOutOfReach, Write,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
@@ -145,7 +147,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 27] = {
                 &[LongWait, NodeFull],
             ],
         ),
-        (TOO_FEW_REPLICAS, &[&[Outage], &[AnyOutage, NodeMissed]]),
+        (TOO_FEW_REPLICAS, &[&[Outage], &[AnyOutage, NodeMissed], &[MajorityWithoutRing]]),
         ("CLUSTERDOWN No majority", &[&[ReplicaLost]]),
         (
             "CLUSTERDOWN A partition of the transaction",

@@ -58,7 +58,9 @@ impl Pattern {
     /// How often it occurs among some words.
     fn count(&self, words: &[&str], has_stems: bool) -> usize {
         let fits = |at: &usize| match self {
-            Self::Word(word) if has_stems => stem(word) == stem(words[*at]),
+            Self::Word(word) if has_stems => {
+                [words[*at], &stem(words[*at])].contains(&&*stem(word))
+            }
             Self::Word(word) | Self::Negated(word) => *word == words[*at],
             Self::Quoted(phrase) => words[*at..].starts_with(phrase),
             Self::Prefix(part) => words[*at].starts_with(part),
