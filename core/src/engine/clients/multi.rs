@@ -183,7 +183,7 @@ impl Clients {
         let Some(route) = route else {
             if has_script {
                 self.parked.waits.await_everywhere(ticket, context);
-                self.add_envelopes(&mut commands, id, (None, None), context);
+                self.add_envelopes(&mut commands, (id, true), (None, None), context);
             }
             return self.parked.submitter.submit(asked, commands, context);
         };
@@ -198,7 +198,7 @@ impl Clients {
             asked.keep(Words::Transaction(commands.clone()), route, context.sessions);
         }
         if has_script {
-            self.add_envelopes(&mut commands, id, (Some(route.partition), guard), context);
+            self.add_envelopes(&mut commands, (id, true), (Some(route.partition), guard), context);
         }
         let write = commands.finish_as(asked.spec, guard);
         let mut buffer = ArgsBuffer::default();
