@@ -64,6 +64,8 @@ pub(crate) struct Connections {
     /// The commands of generated clients, if shrinking wants them.
     pub(crate) generated: Option<Vec<Generated>>,
     pub(crate) heard: Heard,
+    /// Whether PUBLISH awaits receipts throughout. An upgrade of the nodes does not raise the ring.
+    pub(crate) has_receipts: bool,
     pub(crate) observed: Observed,
     pub(crate) victims: Victims,
     pub(crate) journals: AppendedOnce,
@@ -298,6 +300,7 @@ impl Connections {
             tokens: 0,
             generated: None,
             heard: Heard::default(),
+            has_receipts: options.begins_at_newest_level(),
             observed: Observed::default(),
             victims: Victims::default(),
             journals: AppendedOnce::default(),

@@ -137,7 +137,7 @@ pub(super) fn answered(client: usize, number: usize, answer: &[u8], clients: &mu
     let heard = &mut clients.connections.heard;
     heard.answered(Moment(clients.machines.now), number);
     if let Ok(Some((Value::Integer(count), _))) = decode(answer)
-        && clients.options.begins_at_newest_level()
+        && clients.connections.has_receipts
     {
         heard.counted(number, client, count.unsigned_abs() as usize);
     }

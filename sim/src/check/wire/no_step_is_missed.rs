@@ -127,6 +127,11 @@ impl Leadership {
             let (life, named, is_damaged) = match frame.body {
                 Body::Ack(it) => (it.life, Some(it.matched).filter(|it| it.0 > 0), it.is_damaged),
                 Body::Refusal(it) => (it.life, Some(it.hint), it.is_damaged),
+                // A candidate ignores the replies that precede its victory.
+                Body::Vote(_) if step.before().role != Role::Leader => {
+                    damaged.clear();
+                    continue;
+                }
                 _ => continue,
             };
             let follower = self.followers.entry(frame.peer).or_default();
