@@ -23,7 +23,8 @@ impl Excuse {
             }
             Self::MessageInFailure => {
                 "A message was in flight when a node was killed, paused or cut off. Messages are \
-                 not stored, so PUBLISH gets UNKNOWN, or a subscriber misses it or is disconnected."
+                 not stored, so PUBLISH gets UNKNOWN, or a subscriber misses it, is not counted \
+                 or is disconnected."
             }
             Self::OvertakenRead => {
                 "A read was pipelined before a write of its key, and its reply was lost with the \

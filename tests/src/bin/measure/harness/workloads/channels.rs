@@ -147,6 +147,10 @@ impl Channels {
         }
         for (number, copies) in copies {
             match published[number].receivers {
+                // The leader has given up on the receipt of a silent node, which had the message.
+                Ok(count) if count < copies && published[number].met_failure(judge) => {
+                    judge.excuse(Excuse::MessageInFailure);
+                }
                 Ok(count) if count < copies || count > orders.len() => {
                     judge.harm(format!("PUBLISH counts {count} subscribers, but reached {copies}"));
                 }
