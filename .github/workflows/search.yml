@@ -26,17 +26,19 @@ jobs:
         run: |
           rustup toolchain install 1.100 --profile minimal
           cargo +1.100 build --locked --release -p driftless-sim
-      - name: Play fresh seeds
+      - name: No fresh seed breaks safety
         id: play
         run: |
           first=$((1000000000 + GITHUB_RUN_NUMBER * SEEDS))
           mkdir found
           "$SIM" swarm --seeds "$first..$((first + SEEDS))" --json --keep-going \
-            --shard ${{ matrix.shard }}/${{ strategy.job-total }} >found/summary.json
+            --shard ${{ matrix.shard }}/${{ strategy.job-total }} >found/summary.json || test $? = 3
+      - name: Bounds stay within their budget, and the seeds reach each state
+        run: jq -e '.failure == null' found/summary.json
       - name: List the causes, and shrink and draw the 20 most frequent
-        if: failure() && steps.play.outcome == 'failure'
+        if: ${{ !cancelled() && steps.play.outcome != 'skipped' }}
         run: |
-          jq -r '.failure, (.causes[] | "", "\(.count) x \(.what)", "seeds: \(.seeds[:20])", .reproduce)' \
+          jq -r '.failure // "passed", (.causes[] | "", "\(.count) x \(.kind): \(.what)", "seeds: \(.seeds[:20])", .reproduce)' \
             found/summary.json | tee found/causes.txt
           for seed in $(jq '.causes[:20][].seeds[0]' found/summary.json); do
             "$SIM" shrink --seed "$seed" --out "found/$seed.scn" || continue
@@ -49,7 +51,7 @@ jobs:
           first=$((1000000000 + GITHUB_RUN_NUMBER * SEEDS + (${{ matrix.shard }} - 1) * SEEDS / 4))
           "$SIM" unfair-disks --seeds "$first..$((first + SEEDS / 4))"
       - uses: actions/upload-artifact@v4
-        if: failure()
+        if: ${{ !cancelled() }}
         with:
           name: shard-${{ matrix.shard }}
           path: found

@@ -21,6 +21,11 @@ def each_report_of_a_swarm_belongs_to_one_cause(run: Run) -> None:
     assert first["what"] in again.stdout, again.args
 
 
+def a_bound_has_its_own_exit_code(run: Run) -> None:
+    swarm = run("swarm --seeds 0..40 --seconds 1 --bug no-indirect-probe --json")
+    assert (swarm.returncode, json.loads(swarm.stdout)["violation"]["kind"]) == (3, "bound"), swarm
+
+
 def each_failed_start_has_its_command(run: Run) -> None:
     starts = run("starts --seeds 0..40 --bug founds-without-order --keep-going")
     count = starts.stdout.count("--trace --bug FoundsWithoutOrder")
@@ -53,6 +58,7 @@ def a_failing_seed_shrinks_to_a_few_lines(run: Run) -> None:
 
 def check(run: Run) -> None:
     each_report_of_a_swarm_belongs_to_one_cause(run)
+    a_bound_has_its_own_exit_code(run)
     each_failed_start_has_its_command(run)
     digests_that_differ_are_explained_by_a_key(run)
     a_small_world_shrinks_its_failure(run)

@@ -55,6 +55,9 @@ pub struct Options {
     pub first_level: Option<u64>,
     /// Whether old messages arrive again after elections, restarts and changes of the ring.
     pub echoes: bool,
+    /// Whether faults may exceed what the cluster can bear. Then no [bound](crate::check::bounds)
+    /// applies.
+    pub unfair: bool,
     /// How links behave all the time.
     pub network: NetworkSettings,
     /// How disks behave all the time.
@@ -371,6 +374,7 @@ impl Options {
             older_node: false,
             first_level: None,
             echoes: false,
+            unfair: false,
             network: NetworkSettings::default(),
             disk: DiskSettings {
                 latency: MS,

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
+use crate::check::bounds::is_bound;
 use crate::check::names::ASSERTION;
 use crate::options::Options;
 use crate::queue::Time;
@@ -32,6 +33,13 @@ pub struct Finding {
     pub checker: String,
     /// A description of what happened.
     pub what: String,
+}
+
+impl Finding {
+    /// Whether it breaks only a [bound](crate::check::bounds).
+    pub fn is_of_bound(&self) -> bool {
+        is_bound(&self.checker)
+    }
 }
 
 /// Plays one run to its end.

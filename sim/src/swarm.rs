@@ -1,6 +1,7 @@
 //! Plays many seeds on several threads. The result does not depend on the number of threads.
 
 mod causes;
+mod verdict;
 
 use std::fs;
 use std::ops::{ControlFlow, Range};
@@ -16,6 +17,7 @@ use crate::options::Options;
 use crate::rows::RowCounts;
 use crate::run::{Finding, Outcome, catch, run};
 pub use causes::{Cause, causes};
+pub use verdict::Reports;
 
 /// Totals over many seeds.
 #[derive(Clone, Debug, Default)]

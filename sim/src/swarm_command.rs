@@ -1,12 +1,11 @@
 //! `driftless-sim swarm`: which seeds it plays, when it fails, and its summary.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io::{self, Write as _};
 use std::ops::{ControlFlow, Range};
 use std::process::ExitCode;
 use std::str::FromStr;
-use std::sync::mpsc;
+use std::sync::Mutex;
 
 use driftless_sim::coverage::{Coverage, Situation};
 use driftless_sim::meetings::{ENOUGH_SEEDS, Feature};
@@ -15,7 +14,7 @@ use driftless_sim::planted;
 use driftless_sim::queue::SECOND;
 use driftless_sim::rows;
 use driftless_sim::run::Finding;
-use driftless_sim::swarm::{Cause, Summary, causes, swarm_until, usage};
+use driftless_sim::swarm::{Cause, Reports, Summary, causes, swarm_until, usage};
 use serde_json::{Map, Value, json};
 
 use crate::{Changes, progress, say, threads};
@@ -24,6 +23,8 @@ use crate::{Changes, progress, say, threads};
 const MOST_GIVEN_UP: f64 = 1.0;
 /// The most seeds of one cause that the summary names. Its JSON has all.
 const MOST_NAMED: usize = 20;
+/// The exit code of a swarm that is safe, but exceeds the budget of bounds or reaches too little.
+const SAFE_BUT_FAILED: u8 = 3;
 
 /// The arguments of `swarm`.
 #[derive(clap::Args, Debug)]
@@ -37,6 +38,9 @@ pub(crate) struct Swarm {
     /// Prints the summary as one line of JSON.
     #[arg(long)]
     json: bool,
+    /// Also prints how often the seeds have reached each state and used each excuse.
+    #[arg(long, conflicts_with = "json")]
+    coverage: bool,
     /// Goes on after a violation, prints each one to standard error, and sums them up by cause.
     #[arg(long)]
     keep_going: bool,
@@ -82,6 +86,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which power cuts may lose acknowledged writes.
     #[arg(long)]
     lost_writes: bool,
+    /// Plays only the seeds whose faults may exceed what the cluster can bear.
+    #[arg(long)]
+    unfair: bool,
     #[command(flatten)]
     changes: Changes,
 }
@@ -107,15 +114,18 @@ impl FromStr for Shard {
 
 impl Swarm {
     pub(crate) fn run(&self) -> ExitCode {
-        let bar = progress(self.seeds.end - self.seeds.start, "seeds");
+        let count = self.seeds.end - self.seeds.start;
+        let bar = progress(count, "seeds");
         let before = usage().0;
-        let (report, reports) = mpsc::channel();
+        let reports = Mutex::new(Reports::new(count / self.shard.map_or(1, |it| it.of)));
         let on_failure = |seed, finding: &Finding| {
-            if !self.keep_going {
+            let mut reports = reports.lock().expect("no thread panics while it reports");
+            reports.failed.insert(seed, finding.clone());
+            if self.keep_going {
+                bar.suspend(|| eprintln!("seed {seed}: {}", finding.what));
+            } else if reports.decisive().is_some() {
                 return ControlFlow::Break(());
             }
-            bar.suspend(|| eprintln!("seed {seed}: {}", finding.what));
-            report.send((seed, finding.clone())).expect("the receiver outlives the swarm");
             ControlFlow::Continue(())
         };
         let seeds = self.seeds.clone();
@@ -123,19 +133,25 @@ impl Swarm {
         let sum = swarm_until(seeds, jobs, &|seed| self.draw(seed), &|_| bar.inc(1), &on_failure);
         bar.finish_and_clear();
         let (after, peak) = usage();
-        let failed: BTreeMap<_, _> = reports.try_iter().chain(sum.failed.clone()).collect();
-        let causes = causes(&failed);
-        let failure = self.verdict(&sum).err();
+        let reports = reports.into_inner().expect("no thread panics while it reports");
+        let failure = self.verdict(&sum, &reports).err();
         if self.json {
-            say!("{}", self.as_json(&sum, after - before, failure.as_deref(), &causes));
+            say!("{}", self.as_json(&sum, after - before, failure.as_deref(), &reports));
         } else {
             print_sum(&sum, after - before, peak);
-            say!("{}", failure.as_deref().unwrap_or("no violation"));
-            for cause in causes.iter().filter(|_| self.keep_going) {
-                self.print_cause(cause);
+            if self.coverage {
+                print_coverage(&sum);
+            }
+            say!("{}", failure.clone().unwrap_or_else(|| passed(&reports)));
+            if self.keep_going || failure.is_none() {
+                causes(&reports.failed).iter().for_each(|cause| self.print_cause(cause));
             }
         }
-        if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+        match reports.decisive() {
+            Some((_, finding)) if !finding.is_of_bound() => ExitCode::FAILURE,
+            _ if failure.is_some() => SAFE_BUT_FAILED.into(),
+            _ => ExitCode::SUCCESS,
+        }
     }
 
     /// The configuration of a seed, if it is to be played.
@@ -154,18 +170,20 @@ impl Swarm {
                 && (!self.documents || options.workload.documents)
                 && (!self.search || options.workload.search)
                 && (!self.lost_writes || options.may_lose_writes())
+                && (!self.unfair || options.unfair)
                 && (!self.scripts || options.workload.scripts > 0)
         })
     }
 
     /// `Err` says why the swarm fails.
-    fn verdict(&self, sum: &Summary) -> Result<(), String> {
-        if let Some((seed, finding)) = &sum.failed {
+    fn verdict(&self, sum: &Summary, reports: &Reports) -> Result<(), String> {
+        if let Some((seed, finding)) = reports.decisive() {
+            let kind = if finding.is_of_bound() { "BOUND OVER BUDGET" } else { "VIOLATION" };
             let checker = &finding.checker;
             let what = details(finding);
-            let command = self.reproduce(*seed);
+            let command = self.reproduce(seed);
             return Err(format!(
-                "VIOLATION in seed {seed}, {checker}: {what}\nto reproduce it: {command}"
+                "{kind} in seed {seed}, {checker}: {what}\nto reproduce it: {command}"
             ));
         }
         if sum.seeds == 0 {
@@ -202,6 +220,7 @@ impl Swarm {
             && !self.documents
             && !self.search
             && !self.lost_writes
+            && !self.unfair
             && !self.eventual
             && !self.older_nodes
             && !self.slow_links
@@ -216,27 +235,30 @@ impl Swarm {
         let count = seeds.len();
         let more = if seeds.len() > MOST_NAMED { " ..." } else { "" };
         let plural = if count == 1 { "" } else { "s" };
-        say!("\n{} in {count} seed{plural}: {}{more}", finding.checker, named.join(" "));
+        let kind = kind_of(finding);
+        say!("\n{} ({kind}) in {count} seed{plural}: {}{more}", finding.checker, named.join(" "));
         say!("  {}\n  {}", details(finding), self.reproduce(seeds[0]));
     }
 
     /// The hashes of all shards add up to that of the whole range, modulo 2^64.
-    fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>, causes: &[Cause]) -> Value {
+    fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>, reports: &Reports) -> Value {
         let met = |(one, other)| {
             (format!("{one:?}+{other:?}"), sum.coverage.meetings().on_key(one, other).into())
         };
-        let violation = sum.failed.as_ref().map(|(seed, finding)| {
+        let violation = reports.decisive().map(|(seed, finding)| {
             json!({
                 "seed": seed,
+                "kind": kind_of(finding),
                 "checker": finding.checker,
                 "what": finding.what,
-                "reproduce": self.reproduce(*seed),
+                "reproduce": self.reproduce(seed),
             })
         });
         let cause = |Cause { seeds, finding, .. }: &Cause| {
             json!({
                 "count": seeds.len(),
                 "seeds": seeds,
+                "kind": kind_of(finding),
                 "checker": finding.checker,
                 "what": finding.what,
                 "reproduce": self.reproduce(seeds[0]),
@@ -259,9 +281,21 @@ impl Swarm {
             "pairs": Feature::pairs().map(met).collect::<Map<_, _>>(),
             "failure": failure,
             "violation": violation,
-            "causes": causes.iter().map(cause).collect::<Value>(),
+            "budget": reports.budget,
+            "causes": causes(&reports.failed).iter().map(cause).collect::<Value>(),
         })
     }
+}
+
+fn passed(reports: &Reports) -> String {
+    match reports.of_bounds() {
+        0 => "no violation".into(),
+        count => format!("no violation of safety; bounds: {count}, of {} allowed", reports.budget),
+    }
+}
+
+fn kind_of(finding: &Finding) -> &'static str {
+    if finding.is_of_bound() { "bound" } else { "safety" }
 }
 
 /// The text of a violation, without the name of its checker in front.
@@ -312,6 +346,9 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         sum.faults,
         sum.hash
     );
+}
+
+fn print_coverage(sum: &Summary) {
     let count = |situation| sum.coverage.count(situation);
     say!(
         "{} seeds with eventual keyspaces: {} handovers, {} stand-ins, {} early sweeps, {} restored disks",

@@ -24,6 +24,8 @@ pub struct Violations {
     has_accepted_loss: bool,
     /// The same for the one replica that is being checked.
     pub(super) predates_accepted_loss: bool,
+    /// Whether faults are unfair, so that only safety has to hold.
+    pub(super) skips_bounds: bool,
     list: Vec<Violation>,
 }
 
@@ -80,6 +82,9 @@ impl Violations {
     /// Records a violation. `what` is called only if it is kept.
     #[cold]
     pub fn report(&mut self, checker: &'static str, what: impl FnOnce() -> String) {
+        if self.skips_bounds && super::bounds::is_bound(checker) {
+            return;
+        }
         let is_excused = !KEPT.contains(&checker)
             && (self.has_accepted_loss
                 || Excuse::AcceptedLoss.count_if(self.predates_accepted_loss));

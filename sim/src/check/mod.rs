@@ -3,6 +3,7 @@
 //! The simulation calls the hooks of [`Checkers`]. The checkers keep the last state of every
 //! replica in a [`cluster_view`], and compare only what has changed.
 
+pub mod bounds;
 pub mod cluster_view;
 pub mod eventual;
 pub(crate) mod export_fits;
@@ -534,6 +535,11 @@ impl Checkers {
         self.replies.at_end(&self.history, &mut self.found);
         self.search();
         self.judge_exports();
+    }
+
+    /// Faults are unfair, so only safety has to hold.
+    pub(crate) fn skip_bounds(&mut self) {
+        self.found.skips_bounds = true;
     }
 
     /// All violations so far, in order. Look after every hook: the first violation is the most

@@ -1,5 +1,6 @@
 //! The violations that are found outside of `Checkers`.
 
+use crate::check::bounds::is_bound;
 use crate::check::eventual::EventualCheckers;
 use crate::check::history_kept::{self, HistoryKept};
 use crate::check::{Moment, Violation};
@@ -18,11 +19,16 @@ pub(crate) struct Findings {
     pub(crate) disks: Option<HistoryKept>,
     /// Whether partitions may have two histories. The other checkers know only one.
     pub(crate) allows_forks: bool,
+    /// Whether faults are unfair, so that only safety has to hold.
+    pub(crate) skips_bounds: bool,
 }
 
 impl Findings {
     /// Keeps the first violation.
     pub(crate) fn report(&mut self, violation: Violation) {
+        if self.skips_bounds && is_bound(violation.checker) {
+            return;
+        }
         if !self.allows_forks || [history_kept::NAME, "Recovery"].contains(&violation.checker) {
             self.own_violation.get_or_insert(violation);
         }

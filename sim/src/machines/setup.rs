@@ -62,6 +62,9 @@ pub(crate) fn checkers(options: &Options, placement: &Placement) -> Checkers {
     if let Some(pressure) = options.pressure {
         checkers.evicts_by(pressure.policy);
     }
+    if options.unfair {
+        checkers.skip_bounds();
+    }
     checkers
 }
 

@@ -101,6 +101,7 @@ const CLUSTER: &[Row] = &[
     row!("older_node", older_node),
     row!("first_level", first_level),
     row!("echoes", echoes),
+    row!("unfair", unfair),
     special("eviction", |it| Some(it.pressure?.policy.show()), set_eviction),
     row!("limits_last", "eviction", pressure => period as Time),
 ];

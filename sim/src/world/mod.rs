@@ -131,7 +131,7 @@ impl World {
             hash: TraceHash::new(),
             trace: Trace::new(options.trace),
             counts: Counts::default(),
-            findings: Findings::default(),
+            findings: Findings { skips_bounds: options.unfair, ..Findings::default() },
             connections: Connections::new(&options, &machines.placement),
             workloads: Workloads::new(&options),
             nemesis: Nemesis::new(&options),

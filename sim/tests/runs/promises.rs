@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use driftless_sim::check::bounds::BOUNDS;
 use driftless_sim::excuse::Excuse;
 
 /// The faults that checkers accept. This number never rises.
@@ -71,4 +72,6 @@ fn each_checker_has_a_promise_and_each_named_checker_exists() {
         checkers.symmetric_difference(&named).copied().partition(|name| checkers.contains(name));
     assert!(unnamed.is_empty(), "PROMISES.md has no promise for {unnamed:?}");
     assert!(unknown.is_empty(), "PROMISES.md names checkers that do not exist: {unknown:?}");
+    let missing: Vec<_> = BOUNDS.iter().filter(|name| !checkers.contains(*name)).collect();
+    assert!(missing.is_empty(), "these bounds are no checkers: {missing:?}");
 }

@@ -26,6 +26,14 @@ fn the_shards_together_play_each_seed_once() {
 }
 
 #[test]
+fn a_swarm_that_passes_prints_three_lines() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_driftless-sim"));
+    let output = command.args(["swarm", "--seeds", "3..5", "--seconds", "1"]).output().unwrap();
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(said.lines().skip(2).collect::<Vec<_>>(), ["no violation"], "{said}");
+}
+
+#[test]
 fn a_shard_that_does_not_exist_is_refused() {
     for shard in ["0/3", "4/3", "1/0", "2", "a/b"] {
         let said = String::from_utf8(swarm(&["--shard", shard]).stderr).unwrap();

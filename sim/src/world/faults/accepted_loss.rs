@@ -35,6 +35,9 @@ pub(in crate::world) fn accept_loss(world: &mut World) {
     world.options.workload = Workload::none();
     let setup = setup(&world.options, &world.machines.placement);
     world.checkers = Checkers::new(Setup { may_lose_writes: true, ..setup });
+    if world.options.unfair {
+        world.checkers.skip_bounds();
+    }
     world.checkers.accepts_loss();
     let ring = Arc::clone(world.machines.rings.newest());
     world.machines.rings = first_rings(&world.options, &world.machines.placement);
