@@ -2,6 +2,8 @@
 //! contact with its *neighbours*, which share a partition with it. It contacts any other node
 //! only while one of the two needs the other. Of all remaining nodes, it believes the gossip.
 
+use alloc::vec::Vec;
+
 use super::{Peer, Peers};
 use crate::ids::NodeId;
 use crate::room::Occupancy;
@@ -97,10 +99,16 @@ impl Peers {
 
     /// Ends the contacts that have no reason any more. Call it after the heartbeats that say so.
     pub(crate) fn end_contacts(&mut self, now: Instant) {
-        for Peer { contact, .. } in &mut self.nodes {
-            if !contact.is_needed(now) && !contact.asked {
-                self.links_changed |= contact.since.take().is_some();
+        let mut silent = Vec::new();
+        for Peer { node, contact, alive, .. } in &mut self.nodes {
+            if !contact.is_needed(now) && !contact.asked && contact.since.take().is_some() {
+                self.links_changed = true;
+                silent.extend((!*alive).then_some(*node));
             }
+        }
+        // Until the gossip tells of such a node, it counts as down.
+        for node in silent {
+            self.set_gossip(node, self.is_up_by_gossip(node));
         }
     }
 

@@ -134,16 +134,15 @@ impl Prober {
     }
 
     /// The next member to probe: a suspect that this node could confirm, else the next one in the
-    /// round. A suspect goes first only once, or those that keep refuting would halt the round.
+    /// round. A suspect goes first again only after another member's turn, or those that keep
+    /// refuting would halt the round.
     fn next_target(&mut self, own: NodeId, view: &View) -> Option<NodeId> {
         if let Some(suspect) = view.unconfirmed().find(|it| !self.out_of_turn.contains(it)) {
             self.out_of_turn.insert(suspect);
             return Some(suspect);
         }
         let next = self.next_in_round(own, view)?;
-        if !self.out_of_turn.contains(&next) {
-            self.out_of_turn.clear();
-        }
+        self.out_of_turn.retain(|it| *it == next);
         Some(next)
     }
 

@@ -26,7 +26,7 @@ use crate::engine::clients::parked::blocking::put_nothing;
 use crate::engine::clients::parked::exec::join_others;
 use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::route::router::{CROSS_SLOT, homes_of, partition_of};
-use crate::engine::clients::scripts::{Scripts, may_leave};
+use crate::engine::clients::scripts::{Scripts, may_leave, would_run_in_part};
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
@@ -180,10 +180,13 @@ impl Clients {
     ) {
         let ticket = asked.ticket;
         let id = asked.ticket.client;
+        if has_script && would_run_in_part(&commands, route.map(|it| it.partition), id, context) {
+            return end_unapplied(asked, |reply| reply.error(command::EXEC_OOM), context);
+        }
         let Some(route) = route else {
             if has_script {
                 self.parked.waits.await_everywhere(ticket, context);
-                self.add_envelopes(&mut commands, (id, true), (None, None), context);
+                self.add_envelopes(&mut commands, id, (None, None), context);
             }
             return self.parked.submitter.submit(asked, commands, context);
         };
@@ -198,7 +201,7 @@ impl Clients {
             asked.keep(Words::Transaction(commands.clone()), route, context.sessions);
         }
         if has_script {
-            self.add_envelopes(&mut commands, (id, true), (Some(route.partition), guard), context);
+            self.add_envelopes(&mut commands, id, (Some(route.partition), guard), context);
         }
         let write = commands.finish_as(asked.spec, guard);
         let mut buffer = ArgsBuffer::default();
@@ -322,7 +325,7 @@ impl Clients {
     }
 }
 
-/// Answers an EXEC that was handed back, and whose commands do not run.
+/// Answers an EXEC whose commands do not run, although it was admitted.
 fn end_unapplied(asked: &Asked<'_>, put: fn(&mut Reply<'_>), context: &mut Context<'_>) {
     connection(asked.ticket, context).transaction.take_if(|it| it.awaits_reply());
     context.reply(asked.ticket, asked.proto, put);

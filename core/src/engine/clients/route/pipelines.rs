@@ -282,13 +282,13 @@ impl Clients {
         }
         let Unit::Exec(home) = unit else {
             if has_script {
-                self.add_envelopes(&mut commands, (id, false), (None, None), context);
+                self.add_envelopes(&mut commands, id, (None, None), context);
             }
             let first = (first.ticket, first.proto);
             return self.parked.submitter.submit_pipeline(first, commands, has_write, context);
         };
         let guard = Some(Guard::of_pipeline(order.awaits_locks));
-        self.add_envelopes(&mut commands, (id, false), (Some(home), guard), context);
+        self.add_envelopes(&mut commands, id, (Some(home), guard), context);
         let words = commands.finish_as(EXEC.spec(), guard);
         let args = buffer.decode(&words).expect("it was encoded here");
         let asked = Asked { spec: EXEC.spec(), ..asked_of(&first, args, Manner::Usual) };

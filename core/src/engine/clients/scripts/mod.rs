@@ -154,7 +154,7 @@ impl Clients {
         self.spread_text(asked.spec, &asked.args, partitions, context);
         self.parked.waits.await_everywhere(asked.ticket, context);
         let mut alone = Collected::of(asked.keyspace, &asked.args, context.ring.level());
-        self.add_envelopes(&mut alone, (asked.ticket.client, false), (None, None), context);
+        self.add_envelopes(&mut alone, asked.ticket.client, (None, None), context);
         self.parked.submitter.submit(asked, alone, context);
     }
 
@@ -173,8 +173,8 @@ impl Clients {
         let agreed = Agreed { stale: false, moves, ..asked.agreed };
         let is_trial = route.as_read && writes(spec);
         let guard = may_leave(ticket.client, context).then(|| Guard::new(route.awaits_locks));
-        let way = (route, guard, is_full(route.partition, ticket.client, context));
-        let envelope = envelope(&self.users, (ticket.client, None), way, (sha, is_trial), context);
+        let envelope =
+            envelope(&self.users, (ticket.client, None), (route, guard), (sha, is_trial), context);
         if route.as_read || guard.is_some() {
             asked.keep(Words::Command(args.encoded()), route, context.sessions);
         }
@@ -217,11 +217,10 @@ impl Clients {
     }
 
     /// Gives the scripts of a transaction their envelopes. It has no `home` if it spans partitions.
-    /// An EXEC was admitted as a whole, so a node that has become full since refuses no part of it.
     pub(super) fn add_envelopes(
         &self,
         commands: &mut Collected,
-        (client, is_exec): (ClientId, bool),
+        client: ClientId,
         (home, guard): (Option<PartitionId>, Option<Guard>),
         context: &Context<'_>,
     ) {
@@ -231,11 +230,15 @@ impl Clients {
                 .max_by_key(|id| is_full(*id, client, context))
         };
         let partition = home.or_else(fullest).unwrap_or(context.partitioning.first());
-        let is_full = !is_exec && is_full(partition, client, context);
-        let route = (Route::to(partition), guard, is_full);
         commands.add_envelopes(|place, spec, args| {
             let sha = has_text(spec).then(|| self.scripts.hashed.sha_of(args.at(1)));
-            envelope(&self.users, (client, Some(place)), route, (sha, false), context)
+            envelope(
+                &self.users,
+                (client, Some(place)),
+                (Route::to(partition), guard),
+                (sha, false),
+                context,
+            )
         });
     }
 
@@ -323,7 +326,7 @@ impl Clients {
 /// A query as a transaction. Its envelope has the rights of its user.
 pub(super) fn enveloped(query: &Asked<'_>, users: &Users, context: &Context<'_>) -> Collected {
     let mut alone = Collected::of(query.keyspace, &query.args, context.ring.level());
-    let route = (Route::to(context.partitioning.first()), None, false);
+    let route = (Route::to(context.partitioning.first()), None);
     let sender = (query.ticket.client, None);
     alone.add_envelopes(|_, _, _| envelope(users, sender, route, (None, false), context));
     alone
@@ -334,7 +337,7 @@ pub(super) fn enveloped(query: &Asked<'_>, users: &Users, context: &Context<'_>)
 fn envelope(
     users: &Users,
     (client, place): (ClientId, Option<usize>),
-    (Route { partition, may_move, .. }, guard, is_full): (Route, Option<Guard>, bool),
+    (Route { partition, may_move, .. }, guard): (Route, Option<Guard>),
     (sha, is_trial): (Option<Sha>, bool),
     context: &Context<'_>,
 ) -> Vec<u8> {
@@ -348,7 +351,7 @@ fn envelope(
     let envelope = Envelope {
         is_trial,
         may_move,
-        is_full,
+        is_full: is_full(partition, client, context),
         guard,
         may_leave: guard.is_some(),
         returns_messages: queued.is_some_and(|(it, _)| it.publishes),
@@ -368,6 +371,25 @@ fn envelope(
 /// Whether the scripts of a client may use undeclared keys of other partitions.
 pub(super) fn may_leave(client: ClientId, context: &Context<'_>) -> bool {
     context.partitioning.partitions() > 1 && across::is_offered(context.sessions.client(client))
+}
+
+/// Whether a full node would refuse the writes of a script, and not the other ones of its
+/// transaction. Admission has not seen its undeclared keys, or was before a second attempt.
+pub(super) fn would_run_in_part(
+    commands: &Collected,
+    home: Option<PartitionId>,
+    client: ClientId,
+    context: &Context<'_>,
+) -> bool {
+    let mut writers = 0;
+    let mut has_script = false;
+    commands.each(|spec, _, _| {
+        writers += usize::from(writes(spec));
+        has_script |= writes(spec) && spec.runs_script();
+    });
+    let is_full = |id| is_full(id, client, context);
+    let is_any_full = || across::participants(commands, context).into_iter().any(is_full);
+    writers > 1 && has_script && home.map_or_else(is_any_full, is_full)
 }
 
 /// Whether a node that has to hold the writes of a client to a partition has no room for more.
