@@ -50,6 +50,21 @@ jobs:
         run: |
           first=$((1000000000 + GITHUB_RUN_NUMBER * SEEDS + (${{ matrix.shard }} - 1) * SEEDS / 4))
           "$SIM" unfair-disks --seeds "$first..$((first + SEEDS / 4))"
+      - name: Each scenario holds with a fresh seed
+        if: ${{ !cancelled() && matrix.shard == 1 }}
+        run: |
+          seed=$((1000000000 + GITHUB_RUN_NUMBER))
+          failed=0
+          for file in $(git ls-files 'scenarios/*.scn'); do
+            output=$("$SIM" replay "$file" --seed "$seed" --story 2>&1) && continue
+            failure=$(grep -m1 -E '^(FAILED|driftless-sim:)' <<<"$output" || true)
+            # Another seed may miss a line that follows the comment `By chance`.
+            line=$(grep -oP 'line \K\d+(?=:)' <<<"$failure" | head -1 || true)
+            [[ $line && $(sed -n "$((line - 1))p" "$file") == '# By chance:'* ]] && continue
+            printf '%s\n    %.300s\n' "driftless-sim replay $file --seed $seed" "$failure"
+            failed=1
+          done
+          exit "$failed"
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
