@@ -235,6 +235,9 @@ pub struct Workload {
     pub search: bool,
     /// Whether most nodes keep the names of the model's keys in order.
     pub ordered_names: bool,
+    /// Whether generated clients use rarer forms, and go on with the same key, cursor or connection
+    /// after its end or its error.
+    pub goes_on: bool,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
     /// Number of clients that change many keys at once, in a keyspace of their own, and watch them.
@@ -472,6 +475,7 @@ impl Workload {
             documents: false,
             search: false,
             ordered_names: false,
+            goes_on: false,
             collections: 0,
             watchers: 0,
             subscribers: 0,

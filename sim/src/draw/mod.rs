@@ -137,6 +137,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     options.workload.documents =
         Chance::new(root, stream::DOCUMENTS).chance(1, 3) && options.workload.modelled > 0;
     searches::draw(&mut Chance::new(root, stream::SEARCHES), options);
+    options.workload.goes_on = Chance::new(root, stream::GOES_ON).chance(3, 4);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.snapshot_sync = pick(overlap, &[0, MS / 20, MS, 8 * MS]);
 }

@@ -132,6 +132,8 @@ pub(crate) const LATE_VOLUMES: u64 = 937;
 pub(crate) const DOCUMENTS: u64 = 1_090;
 /// Whether clients search, and whether nodes keep their names in order.
 pub(crate) const SEARCHES: u64 = 1_100;
+/// Whether clients go on after an event.
+pub(crate) const GOES_ON: u64 = 1_253;
 /// What happens to the files of stopped nodes, from this number on by the moment.
 pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.

@@ -14,6 +14,7 @@
 //! | `#{a}`, `={a}` | with the count in front; as often as the last repetition |
 //!
 //! In a run with documents, a rule `name_of_documents` often takes the place of `name`.
+//! With `goes_on`, a rule `name_going_on` sometimes does.
 //!
 //! A line that begins with a space continues the one before, and `;` begins a comment.
 

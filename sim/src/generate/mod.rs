@@ -11,13 +11,14 @@ mod words;
 use std::collections::BTreeMap;
 
 use driftless_core::command::spec::flag;
-use driftless_core::command::{self, Spec};
+use driftless_core::command::{self, Merging, Spec};
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::Chance;
 
 use crate::check::model::database::{self, Bytes};
 use body::{BODIES, Body, Ending, Shebang};
 use grammar::{GRAMMAR, Row, Sender};
+pub(crate) use words::ballast;
 use words::{Heard, Words};
 
 /// The keyspaces of these commands. The grammar names them too.
@@ -63,6 +64,8 @@ pub struct Generator {
     pub(crate) crosses: bool,
     /// Whether the cluster may run commands on documents by the rules of release 0.7.
     pub(crate) meets_0_7: bool,
+    /// Whether it has the rules that end with `_going_on`, and resumes a scan after a fault.
+    pub(crate) goes_on: bool,
     heard: Heard,
     /// By name in the grammar: the words that stand for it in turn.
     fixed: BTreeMap<&'static str, Vec<Bytes>>,
@@ -74,6 +77,22 @@ impl Generator {
     /// A generator of the rows that `admits` accepts.
     pub fn new(chance: &mut Chance, admits: impl Fn(&Spec) -> bool) -> Self {
         let types: Vec<_> = (0..chance.between(1, 4)).map(|_| pick(chance, &TYPES)).collect();
+        Self::of_types(types, chance, admits)
+    }
+
+    /// A generator for [`Self::on_keys`] in an eventual keyspace. Some of its options are refused.
+    pub(crate) fn of_eventual(chance: &mut Chance) -> Self {
+        let mut types = vec!["string", "hash", "hash", "set", "sorted-set"];
+        types.extend(chance.chance(1, 3).then(|| pick(chance, &["bitmap", "geo"])));
+        let merges = |spec: &Spec| !matches!(spec.merging, Merging::Refused(_));
+        Self::of_types(types, chance, |spec| !spec.keys.is_empty() && merges(spec))
+    }
+
+    fn of_types(
+        types: Vec<&'static str>,
+        chance: &mut Chance,
+        admits: impl Fn(&Spec) -> bool,
+    ) -> Self {
         let mut rows = [Vec::new(), Vec::new(), Vec::new()];
         for row in GRAMMAR.rows.values() {
             let Spec { name, docs, .. } = *row.spec;
@@ -98,6 +117,7 @@ impl Generator {
             heard: Heard::default(),
             crosses: false,
             meets_0_7: false,
+            goes_on: false,
             fixed: BTreeMap::new(),
             repeats: None,
         }
@@ -200,7 +220,10 @@ impl Generator {
 
     /// Learns from an answer, so that later commands can name its ids, cursors and payloads.
     pub(crate) fn hear(&mut self, command: &Command, answer: &[u8]) {
-        self.heard.add(command, answer);
+        let is_fault = [&b"-TRYAGAIN"[..], b"-CLUSTERDOWN"].iter().any(|it| answer.starts_with(it));
+        if !self.goes_on || !is_fault {
+            self.heard.add(command, answer);
+        }
     }
 
     /// One command of a row that has arguments in the grammar.

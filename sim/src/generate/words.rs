@@ -31,6 +31,12 @@ const LOOKALIKES: [&str; 14] = [
     "184467440737095516150",
 ];
 
+/// The elements of a JSON array of about 4 KB. From that size on, the core indexes a document.
+pub(crate) fn ballast(chance: &mut Chance) -> String {
+    let element = |at| format!(r#"{{"n":{},"s":"{}"}}"#, at % 4, "ab".repeat(90));
+    (0..chance.between(18, 26)).map(element).collect::<Vec<_>>().join(",")
+}
+
 /// What answers have told the generator.
 #[derive(Debug, Default)]
 pub(super) struct Heard {
@@ -161,6 +167,13 @@ impl<'a> Words<'a> {
             {
                 self.expand(rule, group, out);
             }
+            Part::Name(name)
+                if self.generator.goes_on
+                    && let Some(rule) = GRAMMAR.rules.get(&*format!("{name}_going_on"))
+                    && self.chance.chance(1, 8) =>
+            {
+                self.expand(rule, group, out);
+            }
             Part::Name(name) => match GRAMMAR.rules.get(name) {
                 Some(rule) => self.expand(rule, group, out),
                 None => out.push(self.word(name, group)),
@@ -214,6 +227,7 @@ impl<'a> Words<'a> {
                 .map(|_| pick(chance, b"abc\0\xFF"))
                 .collect(),
             "prose" => "ab".repeat(pick(chance, &[10, 40, 600])).into(),
+            "ballast" => ballast(chance).into(),
             "apostrophe" => "'".into(),
             "tower" => ["[", "]"].map(|it| it.repeat(127)).concat().into(),
             "document_payload" => payload::encode(&Value::document(self.rule("whole").concat())),

@@ -283,6 +283,7 @@ const WORKLOAD: &[Row] = &[
     row!("documents", workload.documents),
     row!("search", workload.search),
     row!("ordered_names", workload.ordered_names),
+    row!("goes_on", workload.goes_on),
     row!("lost_answers", workload.lost_answers),
     row!("client_patience", workload.patience as Time),
     special("eventual_clients", |it| Some(it.workload.eventual?.clients.show()), set_eventual),

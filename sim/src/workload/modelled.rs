@@ -20,6 +20,9 @@ use crate::workload::per_client::PerClient;
 /// A script may loop until its step limit, if that is no higher than this.
 pub(super) const MOST_STEPS: u64 = 100_000;
 
+/// The limit of results that the rule `outgrowing` oversteps.
+const TIGHT_RESULTS: usize = 64 << 10;
+
 /// The generator of these clients, and the state of their connections.
 #[derive(Debug)]
 pub(crate) struct Modelled {
@@ -45,6 +48,10 @@ enum Stage {
     Ready,
     /// It has sent its last command.
     Spent,
+    /// It has sent a command such as SUBSCRIBE or AUTH, and needs a RESET.
+    Changed,
+    /// It has had that RESET.
+    Reset,
 }
 
 impl Workload for Modelled {
@@ -79,11 +86,22 @@ impl Workload for Modelled {
             // A fault of many steps is under way.
         } else if state.connected && self.stages[client] == Some(Stage::Ready) {
             self.send_burst(client, clients);
+        } else if state.connected && self.stages[client] == Some(Stage::Changed) {
+            clients.send_untagged(client, &[b"RESET"]);
         } else {
             self.connect_modelled(client, clients);
             pause /= 4;
         }
         clients.act_after(client, pause);
+    }
+
+    /// Messages and the lines of MONITOR may come until the reply to RESET, and no longer.
+    fn take_push(&mut self, client: usize, value: &[u8], clients: &mut Clients<'_>) -> bool {
+        let next = clients.connections[client].pending.front();
+        self.stages[client] == Some(Stage::Changed)
+            && next.is_none_or(|it| it.sent.spec.is_some_and(|spec| spec.name == "reset"))
+            && !value.starts_with(b"+RESET")
+            && !value.starts_with(b"-")
     }
 }
 
@@ -103,6 +121,7 @@ impl Modelled {
             generator.add_documents(admits);
         }
         generator.meets_0_7 = options.may_have_level_16();
+        generator.goes_on = workload.goes_on;
         generator.crosses = workload.crossing > 0;
         generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
         let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));
@@ -123,9 +142,12 @@ impl Modelled {
         let chance = &mut clients.machines.chances.workload;
         let other = chance.up_to(clients.machines.nodes.len() as u64 - 1);
         let keyspace = chance.chance(1, 6);
-        let stays = clients.connections[client].in_cluster_mode && chance.chance(3, 4);
+        let is_reset = self.stages[client] == Some(Stage::Reset);
+        let stays = is_reset || clients.connections[client].in_cluster_mode && chance.chance(3, 4);
         let node = if stays { clients.connections[client].node } else { other as usize };
-        clients.disconnect_client(client);
+        if !is_reset {
+            clients.disconnect_client(client);
+        }
         self.stages[client] = Some(Stage::New);
         let machine = &clients.machines.nodes[node];
         if !machine.retiring && !machine.abandoned && clients.open(client, node) {
@@ -158,11 +180,17 @@ impl Modelled {
         } else if is_in_rush && chance.chance(1, 8) {
             // It conflicts with all other commands, and bursts have it too rarely to hit a window.
             vec![vec!["FLUSHDB".into()]]
+        } else if generator.goes_on && chance.chance(1, 16) {
+            let is_tight = clients.options.limits.result_bytes == TIGHT_RESULTS;
+            let rule = if is_tight && chance.chance(1, 2) { "outgrowing" } else { "going_on" };
+            commands_in(&generator.of_rule(rule, chance, now))
         } else {
             let mut burst = generator.burst(chance, now);
             self.add_parking(&mut burst.commands, clients.options);
             if burst.is_last {
-                self.stages[client] = Some(Stage::Spent);
+                let quits = burst.commands.iter().any(|it| it[0].eq_ignore_ascii_case(b"QUIT"));
+                let stays = self.generator.goes_on && !quits;
+                self.stages[client] = Some(if stays { Stage::Changed } else { Stage::Spent });
             }
             burst.commands
         };
@@ -207,6 +235,8 @@ impl Modelled {
             self.generator.hear(words, answer);
             if *stage == Stage::New && answer == b"+OK\r\n" {
                 *stage = Stage::Ready;
+            } else if *stage != Stage::Spent && answer == b"+RESET\r\n" {
+                *stage = Stage::Reset;
             }
         }
     }

@@ -44,6 +44,8 @@ pub(crate) struct ChangesRequest {
     pub(crate) after: Option<Version>,
     /// The most changes to return.
     pub(crate) count: usize,
+    /// With MATCH, the hash tag of the keys that it wants.
+    pub(crate) tag: Option<&'static str>,
     /// The last change that any replica had applied when the request was sent.
     pub(crate) last: Version,
 }
@@ -138,6 +140,11 @@ impl WatchedChanges {
                 partition.0, next.0, after.0
             ));
         };
+        let is_wanted = |change: &&(Version, Vec<u8>)| {
+            let text = String::from_utf8_lossy(&change.1);
+            request.tag.is_none_or(|tag| text.contains(tag) || text.contains("cleared"))
+        };
+        let wanted: Vec<_> = wanted.iter().filter(is_wanted).collect();
         for at in 0..count.max(wanted.len()) {
             let pair = [changes.next_encoded(), wanted.get(at).map(|(_, change)| &change[..])];
             if pair[0] != pair[1] {
@@ -174,7 +181,8 @@ fn encoded(change: &Change<'_>) -> Vec<u8> {
     bytes
 }
 
-fn show(change: &Change<'_>) -> String {
+/// A change for people.
+pub(crate) fn show(change: &Change<'_>) -> String {
     let Change { kind, version, key, value, expires_at, .. } = change;
     let key = show_bytes(key.name);
     let value = value.map_or("nil".into(), |value| show_bytes(&value.to_vec()));
@@ -227,7 +235,8 @@ mod tests {
         let partition = PartitionId(1);
         watched.applied(partition, Some(Index(2)), &store);
         let after = Some(Version(after));
-        let request = ChangesRequest { partition, after, count: 2, last: watched.last(partition) };
+        let last = watched.last(partition);
+        let request = ChangesRequest { partition, after, count: 2, tag: None, last };
         watched.check_reply(&request, answer.replace(' ', "\r\n").as_bytes())
     }
 

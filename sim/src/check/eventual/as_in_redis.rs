@@ -1,17 +1,20 @@
 //! **`AsInRedis`**: each command changes the view of its replica as Redis would, and a view always
 //! shows what its records say (R8). So the records of a command mean what the command means. The
-//! model follows the command reference, not the code of the core.
+//! [model of all commands](crate::check::model::database) says what Redis would do.
 //!
 //! Finds: `TimeFromClockAlone`.
+
+use std::rc::Rc;
 
 use driftless_core::store::Type;
 use driftless_core::{Key, NodeId, WallTime};
 
 use super::ledger::Written;
 use super::partition::Partition;
-use super::shown::{Described, Element, Shown, integer};
+use super::shown::{Described, Shown};
+use crate::check::as_modelled::Request;
 use crate::check::cluster_view::Violations;
-use crate::trace::show_words;
+use crate::check::model::database::{self, Answer, Clock, Database, Field, Item, Keys, Value};
 
 /// The name in violations.
 pub(crate) const NAME: &str = "AsInRedis";
@@ -34,140 +37,87 @@ pub(super) fn check_view(
     }
 }
 
-/// Checks a key before and after a command that ran alone in its turn.
+/// Checks a key before and after a command that ran alone in its turn. Returns the right reply.
 pub(super) fn check_command(
-    words: &[&str],
+    line: &str,
     now: WallTime,
     (before, after): (Option<&Shown>, Option<&Shown>),
     found: &mut Violations,
-) {
-    let wanted = match apply(before, words, now) {
-        Ok(wanted) => wanted.and_then(|shown| shown.at(now)),
-        Err(Stop::Fails) => before.cloned(),
-        Err(Stop::Unknown) => return,
-    };
-    if wanted.as_ref() != after {
+) -> Option<Answer> {
+    let request = request_of(line)?;
+    let [name] = request.keys().try_into().ok()?;
+    let place = (0, name);
+    let mut database = Database::default();
+    database.put(place.clone(), before.map(item_of));
+    let answer = run(&request, &mut database, now)?;
+    if database.get(&place) != after.map(item_of).as_ref() {
+        let wanted = database.get(&place).map_or("nothing".into(), ToString::to_string);
         let before = Described(before);
         let after = Described(after);
-        let wanted = Described(wanted.as_ref());
         found.report(NAME, || {
-            let command = show_words(words.iter().map(|word| word.as_bytes()));
-            format!("`{command}` turns `{before}` into `{after}` instead of `{wanted}`")
+            format!("`{request}` turns `{before}` into `{after}` instead of `{wanted}`")
         });
     }
+    Some(answer)
 }
 
-/// Why the model has no new value for a key.
-enum Stop {
-    /// The command fails, or changes nothing.
-    Fails,
-    /// The model does not know the command.
-    Unknown,
+/// The command in a line, if the model knows it and all its keys. Those are in keyspace 0.
+pub(super) fn request_of(line: &str) -> Option<Request> {
+    let request = Request::new(0, line.split(' ').map(Vec::from).collect());
+    request.filter(|it| it.names_its_keys() && database::knows(it.spec.name))
 }
 
-/// What a command makes of its first key.
-fn apply(key: Option<&Shown>, words: &[&str], now: WallTime) -> Result<Option<Shown>, Stop> {
-    let after = |ms: &str| ms.parse::<u64>().ok().map(|ms| WallTime(now.0 + ms));
-    let of_kind = |kind| match key.cloned() {
-        None => Ok(Shown::new(kind)),
-        Some(shown) => Some(shown).filter(|shown| shown.kind == kind).ok_or(Stop::Fails),
+/// Carries out a command at the time of a wall clock. `None`: its effect is not specified.
+pub(super) fn run(request: &Request, database: &mut Database, now: WallTime) -> Option<Answer> {
+    let mut keys = Keys {
+        database,
+        keyspace: 0,
+        clock: Clock { now: now.0.cast_signed(), is_exact: true, ..Clock::default() },
+        witness: &|_| None,
+        dumps: &<_>::default(),
+        trims_by_size: false,
+        is_unsure: false,
     };
-    let existing = || key.cloned().ok_or(Stop::Fails);
-    Ok(Some(match *words {
-        ["DEL", _] => return Ok(None),
-        ["SET" | "MSET", _, value] => put(Shown::new(Type::String), &[("", value)]),
-        ["SET", _, value, "PX", ms] => {
-            Shown { deadline: after(ms), ..put(Shown::new(Type::String), &[("", value)]) }
+    let answer = keys.run(request.spec.name, request.args());
+    (!keys.is_unsure).then_some(answer)
+}
+
+/// A key as the model has it.
+pub(super) fn item_of(key: &Shown) -> Rc<Item> {
+    let time = |at: Option<WallTime>| at.map(|at| at.0.cast_signed());
+    let score = |text: &[u8]| String::from_utf8_lossy(text).parse().expect("a score is a number");
+    let all = key.elements.clone().into_iter();
+    let value = match key.kind {
+        Type::Set => Value::Set(all.map(|(name, _)| name).collect()),
+        Type::SortedSet => {
+            Value::SortedSet(all.map(|(name, it)| (name, score(&it.value))).collect())
         }
-        ["APPEND", _, more] => {
-            let mut string = of_kind(Type::String)?;
-            string.elements.entry(Vec::new()).or_default().value.extend(more.bytes());
-            string
-        }
-        ["PEXPIRE", _, ms] => Shown { deadline: after(ms), ..existing()? },
-        ["PERSIST", _] => Shown { deadline: None, ..existing()? },
-        ["INCRBY", _, amount] => add(of_kind(Type::String)?, "", amount)?,
-        ["HINCRBY", _, field, amount] => add(of_kind(Type::Hash)?, field, amount)?,
-        ["ZINCRBY", _, amount, member] => add(of_kind(Type::SortedSet)?, member, amount)?,
-        ["SADD", _, ref members @ ..] => {
-            put(of_kind(Type::Set)?, &members.iter().map(|it| (*it, "")).collect::<Vec<_>>())
-        }
-        ["HSET", _, field, value] => put(of_kind(Type::Hash)?, &[(field, value)]),
-        ["ZADD", _, score, member] => put(of_kind(Type::SortedSet)?, &[(member, score)]),
-        ["SREM", _, member] => without(of_kind(Type::Set)?, member),
-        ["HDEL", _, field] => without(of_kind(Type::Hash)?, field),
-        ["ZREM", _, member] => without(of_kind(Type::SortedSet)?, member),
-        ["HPEXPIRE", _, ms, "FIELDS", "1", field] => end(of_kind(Type::Hash)?, field, after(ms))?,
-        ["HPERSIST", _, "FIELDS", "1", field] => end(of_kind(Type::Hash)?, field, None)?,
-        _ => return Err(Stop::Unknown),
-    }))
-}
-
-fn put(mut key: Shown, elements: &[(&str, &str)]) -> Shown {
-    let element = |&(name, value): &(&str, &str)| (name.into(), Element::lasting(value.into()));
-    key.elements.extend(elements.iter().map(element));
-    key
-}
-
-fn without(mut key: Shown, name: &str) -> Shown {
-    key.elements.remove(name.as_bytes());
-    key
-}
-
-fn add(mut key: Shown, name: &str, amount: &str) -> Result<Shown, Stop> {
-    let amount = integer(amount.as_bytes()).ok_or(Stop::Unknown)?;
-    let element = key.elements.entry(name.into()).or_insert_with(|| Element::lasting("0".into()));
-    let sum = integer(&element.value).and_then(|number| number.checked_add(amount));
-    element.value = sum.ok_or(Stop::Fails)?.to_string().into_bytes();
-    Ok(key)
-}
-
-fn end(mut key: Shown, field: &str, deadline: Option<WallTime>) -> Result<Shown, Stop> {
-    key.elements.get_mut(field.as_bytes()).ok_or(Stop::Fails)?.deadline = deadline;
-    Ok(key)
+        Type::Hash => Value::Hash(
+            all.map(|(name, it)| (name, Field { value: it.value, deadline: time(it.deadline) }))
+                .collect(),
+        ),
+        _ => Value::String(all.flat_map(|(_, it)| it.value).collect()),
+    };
+    Rc::new(Item { value, deadline: time(key.deadline) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::check::eventual::fixture::Fixture;
-
-    const NOW: WallTime = WallTime(1_000);
-
-    /// The key after some commands.
-    fn after(lines: &[&str]) -> Option<Shown> {
-        lines.iter().fold(None, |key, line| {
-            let words: Vec<_> = line.split(' ').collect();
-            apply(key.as_ref(), &words, NOW).map_or(key, |key| key?.at(NOW))
-        })
-    }
-
-    #[test]
-    fn the_model_follows_the_command_reference() {
-        for (lines, wanted) in [
-            (&["SET k 5 PX 9", "INCRBY k 2", "APPEND k 0"][..], "a string until 1009 [70]"),
-            (&["SET k v PX 9", "SET k w", "INCRBY k 1", "SADD k m"], "a string [w]"),
-            (
-                &["HSET k f 1", "HPEXPIRE k 5 FIELDS 1 f", "HINCRBY k f 1"],
-                "a hash [f=2 until 1005]",
-            ),
-            (&["HSET k f 1", "HPEXPIRE k 5 FIELDS 1 f", "HSET k f 3"], "a hash [f=3]"),
-            (&["SADD k a b", "PEXPIRE k 7", "SREM k a"], "a set until 1007 [b]"),
-            (&["ZADD k 1 m", "PEXPIRE k 7", "ZREM k m", "ZINCRBY k 4 m"], "a zset [m=4]"),
-            (&["SET k v", "DEL k", "PERSIST k"], "nothing"),
-        ] {
-            assert_eq!(Described(after(lines).as_ref()).to_string(), wanted, "{lines:?}");
-        }
-    }
+    use crate::check::eventual::shown::Element;
 
     #[test]
     fn a_command_with_another_effect_is_found() {
-        let old = after(&["SET k 1"]);
-        let new = after(&["SET k 2"]);
+        let [old, new] = ["1", "2"].map(|value| Shown {
+            elements: [(Vec::new(), Element::lasting(value.into()))].into(),
+            ..Shown::new(Type::String)
+        });
         let found = &mut <_>::default();
-        check_command(&["SET", "k", "2"], NOW, (old.as_ref(), new.as_ref()), found);
+        let right = check_command("INCR k", WallTime(9), (Some(&old), Some(&new)), found);
+        assert_eq!(right, Some(Answer::Integer(2)));
         assert_eq!(found.list(), []);
-        check_command(&["SET", "k", "2"], NOW, (old.as_ref(), old.as_ref()), found);
+        check_command("INCR k", WallTime(9), (Some(&old), Some(&old)), found);
         assert_eq!(found.list()[0].checker, NAME);
     }
 

@@ -11,6 +11,7 @@ use super::sums::Outcome;
 use super::{EventualCheckers, deadlines, last_write_wins, no_false_miss};
 use crate::check::Moment;
 use crate::check::history::Reply;
+use crate::check::model::database::Answer;
 
 /// The names of keys that are set, and never deleted, begin with this.
 pub(crate) const KEPT: &str = "kept";
@@ -35,10 +36,12 @@ pub struct Sender {
 pub(crate) struct CommandId(usize);
 
 #[derive(Debug)]
-struct Command {
-    sender: Sender,
-    sent: Moment,
-    line: String,
+pub(super) struct Command {
+    pub(super) sender: Sender,
+    pub(super) sent: Moment,
+    pub(super) line: String,
+    /// The reply of the model, if the checkers have seen it run.
+    pub(super) right: Option<Answer>,
     /// Its number, if it increments a counter of [`super::sums`].
     increment: Option<usize>,
 }
@@ -55,18 +58,25 @@ pub(super) struct Commands {
     pub(super) open: Vec<Set>,
 }
 
+impl Commands {
+    pub(super) fn get_mut(&mut self, id: CommandId) -> &mut Command {
+        &mut self.all[id.0]
+    }
+}
+
 impl EventualCheckers {
     /// A client sends a command. Its words have one space between them.
     pub(crate) fn sent(&mut self, at: Moment, sender: Sender, line: String) -> CommandId {
-        self.commands.all.push(Command { sender, sent: at, line, increment: None });
+        self.commands.all.push(Command { sender, sent: at, line, right: None, increment: None });
         CommandId(self.commands.all.len() - 1)
     }
 
     /// A client is about to increment a counter. This chooses the command.
     pub(crate) fn next_increment(&mut self, at: Moment, sender: Sender) -> CommandId {
         let (number, line) = self.sums.next();
-        self.commands.all.push(Command { sender, sent: at, line, increment: Some(number) });
-        CommandId(self.commands.all.len() - 1)
+        let id = self.sent(at, sender, line);
+        self.commands.get_mut(id).increment = Some(number);
+        id
     }
 
     /// The words of a command.
@@ -96,9 +106,11 @@ impl EventualCheckers {
             |name: &str| Place::of_key(Key { keyspace: sender.keyspace, name: name.as_bytes() });
         match line.split(' ').collect::<Vec<_>>()[..] {
             _ if outcome != Outcome::Done => {}
-            ["SET", key, value, ref options @ ..] => {
+            ["SET", key, value, ref options @ ..] if *reply == Reply::Ok => {
                 let set = Set { place: place(key), value: value.into(), sent };
-                if let ["PX", ttl] = options {
+                if let ["PX", ttl] = options
+                    && value.starts_with(UNIQUE)
+                {
                     let ttl = ttl.parse().expect("it was accepted");
                     for id in self.partitions_of(&set.place) {
                         let partition = &self.partitions[&id];
@@ -120,7 +132,6 @@ impl EventualCheckers {
                     no_false_miss::check(&self.partitions[&id], &place, sent, &mut self.found);
                 }
             }
-            ["GET" | "PTTL", key] => self.check_read(&place(key), sent, reply),
             ["WAIT", ..] => self.waited(sender, reply),
             _ => {}
         }

@@ -1,23 +1,27 @@
-//! **`FromOneReplica`**: a read shows a key as some replica had it while the client waited, with
-//! the TTL that the wall clock of that replica left. A backup has all keys of a partition from one
-//! filled replica, each with the value and the deadlines of some moment of the backup.
+//! **`FromOneReplica`**: a reply is that of the model to each key as some replica had it while the
+//! client waited, at a time that the wall clock of that replica showed. A backup has all keys of a
+//! partition from one filled replica, each with the value and the deadlines of some moment of the
+//! backup.
 //!
 //! Finds: `EventualClockCoarse`, `BackupSkipsEventual`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::rc::Rc;
 
 use driftless_core::placement::KeyspaceSet;
+use driftless_core::resp::{Proto, Value, decode};
 use driftless_core::store::Store;
 use driftless_core::{Key, WallTime};
 
-use super::EventualCheckers;
+use super::commands::Command;
 use super::ledger::{Place, Written};
 use super::partition::Partition;
 use super::replica::{Replica, State};
 use super::shown::{Described, Shown};
-use crate::check::timers::MISSING;
-use crate::check::{Moment, Reply};
+use super::{CommandId, EventualCheckers, as_in_redis};
+use crate::check::Moment;
+use crate::check::as_modelled::Way;
+use crate::check::model::database::{Answer, Database, Item};
 use crate::excuse::Excuse;
 use crate::rare::Rare;
 
@@ -26,6 +30,9 @@ const NAME: &str = "FromOneReplica";
 
 /// The only key that memory corruption hits.
 const CORRUPTIBLE: &[u8] = b"w";
+
+/// A key, or its absence, at the time of a wall clock.
+type Sight = (Option<Rc<Item>>, WallTime);
 
 /// The eventual keys in the pages of a backup so far.
 #[derive(Debug)]
@@ -50,25 +57,102 @@ impl EventualBackup {
 }
 
 impl EventualCheckers {
-    /// Judges the reply to `GET` or `PTTL`.
-    pub(super) fn check_read(&mut self, place: &Place, sent: Moment, reply: &Reply) {
-        for id in self.partitions_of(place) {
-            let partition = &self.partitions[&id];
-            let mut pasts =
-                partition.replicas.iter().map(|replica| Past { partition, replica, since: sent });
-            let explains = |past: Past<'_>| {
-                let clock = self.walls.shown_by(past.replica.node, (sent, self.found.at));
-                clock.is_some_and(|clock| past.values(place).any(|it| fits(reply, it, &clock)))
+    /// Compares the reply to a command with the model. Call this before
+    /// [`EventualCheckers::answered`].
+    pub(crate) fn replied(&mut self, at: Moment, id: CommandId, reply: &[u8]) {
+        self.found.at = at;
+        let Command { sender, sent, ref line, ref right, .. } = *self.commands.get_mut(id);
+        let keyspace = sender.keyspace;
+        let right = right.clone();
+        let request = as_in_redis::request_of(line).filter(|_| self.keyspaces.has(keyspace));
+        let (Some(request), Ok(Some((got, _)))) = (request, decode(reply)) else { return };
+        if !is_of_keys(&got) {
+            return;
+        }
+        let fits = |answer: &Answer| Way::Direct(Proto::Resp2).fits(answer, &got);
+        if let Some(right) = right {
+            if !fits(&right) {
+                self.found.report(as_in_redis::NAME, || format!("a write should get `{right}`"));
+            }
+            return;
+        }
+        let names = BTreeSet::from_iter(request.keys());
+        let place = |name| Place::of_key(Key { keyspace, name });
+        let is_in_flux = names.iter().any(|name| {
+            let place = place(name);
+            self.pasts(&place, sent).any(|past| past.is_in_flux(&place))
+        });
+        // Each key may come from another replica and moment. In flux, those are too many.
+        if Excuse::KeyInFlux.count_if(is_in_flux && names.len() > 1) {
+            return;
+        }
+        let mut choices = vec![(Database::default(), WallTime(1))];
+        for name in &names {
+            let sights = self.sights(&place(name), sent, &got);
+            let extended = choices.iter().flat_map(|(database, _)| {
+                sights.iter().map(|(item, now)| {
+                    let mut database = database.clone();
+                    database.put((0, name.clone()), item.clone());
+                    (database, *now)
+                })
+            });
+            choices = extended.collect();
+            choices.dedup_by(|one, other| names.len() > 1 && one.0 == other.0);
+        }
+        let mut wanted = String::new();
+        let is_explained = choices.iter().any(|(before, now)| {
+            let mut after = before.clone();
+            let answer = as_in_redis::run(&request, &mut after, *now).unwrap_or(Answer::Any);
+            let lacks_effect = after != *before && !is_in_flux;
+            wanted = format!("`{answer}`{}", if lacks_effect { " and a change" } else { "" });
+            fits(&answer) && !lacks_effect
+        });
+        if !is_explained && !Excuse::KeyInFlux.count_if(is_in_flux) {
+            self.found.report(NAME, || format!("no replica explains a reply, such as {wanted}"));
+        }
+    }
+
+    /// The replicas of a key since some moment.
+    fn pasts(&self, place: &Place, since: Moment) -> impl Iterator<Item = Past<'_>> {
+        let partitions = self.partitions_of(place).into_iter().map(|id| &self.partitions[&id]);
+        partitions.flat_map(move |partition| {
+            partition.replicas.iter().map(move |replica| Past { partition, replica, since })
+        })
+    }
+
+    /// What a command may have seen of a key, and when. Of all times that a clock has shown, it
+    /// takes those at which the key changes, or at which a number in the reply is its TTL.
+    fn sights(&self, place: &Place, sent: Moment, got: &Value<'_>) -> Vec<Sight> {
+        let numbers = match got.clone() {
+            Value::Array(all) => all.collect(),
+            one => vec![one],
+        };
+        let numbers = numbers.into_iter().filter_map(|it| match it {
+            Value::Integer(number) => Some([number, number.saturating_mul(1_000)]),
+            _ => None,
+        });
+        let ttls: BTreeSet<_> = numbers.flatten().chain([0, 1]).collect();
+        let mut sights = Vec::new();
+        for past in self.pasts(place, sent) {
+            let Some(clock) = self.walls.shown_by(past.replica.node, (sent, self.found.at)) else {
+                continue;
             };
-            if !pasts.clone().any(explains)
-                && !Excuse::KeyInFlux.count_if(pasts.any(|past| past.is_in_flux(place)))
-            {
-                let name = show_name(place);
-                let reply = reply.show();
-                let what = || format!("a read of `{name}` gets {reply}, which no replica has had");
-                self.found.report(NAME, what);
+            let [first, last] = [clock.start().0, clock.end().0].map(u64::cast_signed);
+            let mut items: Vec<_> =
+                past.values(place).map(|it| it.as_ref().map(as_in_redis::item_of)).collect();
+            items.dedup();
+            for item in items {
+                let deadlines = item.iter().flat_map(|it| it.deadlines());
+                let times =
+                    deadlines.flat_map(|at| ttls.iter().map(move |it| at.saturating_sub(*it)));
+                let times: BTreeSet<_> =
+                    times.map(|it| it.clamp(first, last)).chain([first, last]).collect();
+                let left = |now| item.as_ref().and_then(|it| it.at(now)).map(Rc::new);
+                sights
+                    .extend(times.into_iter().map(|now| (left(now), WallTime(now.unsigned_abs()))));
             }
         }
+        sights
     }
 
     /// Judges a backup after its last page.
@@ -160,17 +244,12 @@ impl<'a> Past<'a> {
     }
 }
 
-/// Whether a key gives a reply to `GET` or `PTTL` at one of the times that a clock has shown.
-fn fits(reply: &Reply, key: Option<Shown>, clock: &RangeInclusive<WallTime>) -> bool {
-    if matches!(reply, Reply::Nil | Reply::Integer(MISSING)) {
-        return key.and_then(|it| it.at(*clock.end())).is_none();
-    }
-    key.and_then(|it| it.at(*clock.start())).is_some_and(|key| match reply {
-        Reply::Integer(-1) => key.deadline.is_none(),
-        Reply::Integer(ttl) => key.deadline.is_some_and(|at| clock.contains(&at.shifted(-ttl))),
-        Reply::Value(value) => key.elements.values().all(|it| it.value == *value),
-        _ => false,
-    })
+/// Whether a reply follows from the keys, and not from a fault or from the kind of the keyspace.
+fn is_of_keys(reply: &Value<'_>) -> bool {
+    let Value::Error(text) = reply else { return true };
+    let text = String::from_utf8_lossy(text);
+    let is_refusal = text.starts_with("ERR node ") || text.contains("in an eventual keyspace");
+    text.starts_with("WRONGTYPE") || text.starts_with("ERR") && !is_refusal
 }
 
 fn show_name(place: &Place) -> String {

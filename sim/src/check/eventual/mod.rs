@@ -161,10 +161,10 @@ impl EventualCheckers {
         before: Option<Shown>,
         after: Option<&Shown>,
     ) {
-        let line = self.line(id).to_owned();
         let before = before.and_then(|shown| shown.at(now));
-        let words: Vec<_> = line.split(' ').collect();
-        as_in_redis::check_command(&words, now, (before.as_ref(), after), &mut self.found);
+        let command = self.commands.get_mut(id);
+        let states = (before.as_ref(), after);
+        command.right = as_in_redis::check_command(&command.line, now, states, &mut self.found);
     }
 
     /// A node's process has ended, for any reason.

@@ -1,8 +1,11 @@
 //! The commands of the workload in eventual keyspaces. They meet on a few keys of each type.
 
+use driftless_core::command::spec::flag::WRITE;
+
 use crate::check::Moment;
 use crate::check::eventual::{KEPT, Sender, UNIQUE};
 use crate::connections::Clients;
+use crate::generate::spec_of;
 use crate::options::EventualWorkload;
 use crate::workload::eventual::{Eventual, EventualAnswer, KEYSPACES, send_known};
 use crate::workload::mixed::other_commands::OnAnswer;
@@ -26,6 +29,11 @@ impl Eventual {
         if is_flushed && chance.chance(workload.flushes, 1_000) {
             return self.send_line(client, "FLUSHDB".into(), true, clients);
         }
+        if let Some(line) = self.generated(workload, clients) {
+            let spec = spec_of(&line.split(' ').collect::<Vec<_>>());
+            return self.send_line(client, line, spec.is_some_and(|it| it.has(WRITE)), clients);
+        }
+        let chance = &mut clients.machines.chances.eventual;
         let some = chance.up_to(workload.keys);
         let other = chance.up_to(workload.keys);
         let (line, writes) = match chance.up_to(99) {
@@ -43,7 +51,7 @@ impl Eventual {
             }
             16..22 if !is_flushed => (format!("GET {KEPT}{some}"), false),
             26..31 => (format!("WAIT {} {}", chance.between(1, 2), chance.between(1, 100)), false),
-            31..34 => return send_eventual_transaction(client, sender, workload, clients),
+            31..34 => return self.send_transaction(client, sender, workload, clients),
             34..36 => (format!("MSET t{some} {other} c{other} {some}"), true),
             36..38 => (format!("DEL t{some} h{other}"), true),
             38..40 => (format!("{} h{some}", ["HGETALL", "EXISTS"][other as usize % 2]), false),
@@ -55,22 +63,48 @@ impl Eventual {
         };
         self.send_line(client, line, writes, clients);
     }
-}
 
-/// A few writes and a read between MULTI and EXEC. Their keys may be in several partitions.
-fn send_eventual_transaction(
-    client: usize,
-    sender: Sender,
-    workload: EventualWorkload,
-    clients: &mut Clients<'_>,
-) {
-    let [first, second, third] = [(); 3].map(|()| eventual_write(workload, clients));
-    clients.send_untagged(client, &[b"MULTI"]);
-    let ids = [first, second, third, "PTTL t0".into()].map(|line| {
-        clients.send_untagged(client, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        clients.findings.eventual.sent(Moment(clients.machines.now), sender, line)
-    });
-    clients.send_unrecorded(client, &[b"EXEC"], EventualAnswer::Executed(ids));
+    /// A few commands between MULTI and EXEC. Their keys may be in several partitions.
+    fn send_transaction(
+        &self,
+        client: usize,
+        sender: Sender,
+        workload: EventualWorkload,
+        clients: &mut Clients<'_>,
+    ) {
+        let [first, second, third] = [(); 3].map(|()| {
+            self.generated(workload, clients).unwrap_or_else(|| eventual_write(workload, clients))
+        });
+        clients.send_untagged(client, &[b"MULTI"]);
+        let ids = [first, second, third, "PTTL t0".into()].map(|line| {
+            clients.send_untagged(client, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+            clients.findings.eventual.sent(Moment(clients.machines.now), sender, line)
+        });
+        clients.send_unrecorded(client, &[b"EXEC"], EventualAnswer::Executed(ids));
+    }
+
+    /// Half of the time, a command of the grammar. It gets the keys that the other commands fill.
+    fn generated(&self, workload: EventualWorkload, clients: &mut Clients<'_>) -> Option<String> {
+        let machines = &mut *clients.machines;
+        let chance = &mut machines.chances.eventual;
+        let generator = self.generator.as_ref().filter(|_| chance.chance(1, 2))?;
+        let command = generator.on_keys(chance, machines.nodes[0].clock.read(machines.now).wall.0);
+        // A write could repeat the unique value of a SET.
+        let only_reads = spec_of(&command).is_some_and(|spec| !spec.has(WRITE));
+        let words = command.iter().map(|word| {
+            let [b'{', _, b'}', letter, digit @ b'0'..=b'9'] = word[..] else {
+                return String::from_utf8_lossy(word).into_owned();
+            };
+            let letter = match letter {
+                b's' if only_reads && chance.chance(1, 2) => 't',
+                b's' => 'c',
+                b'm' => 's',
+                other => other.into(),
+            };
+            format!("{letter}{}", u64::from(digit - b'0') % workload.keys)
+        });
+        Some(words.collect::<Vec<_>>().join(" "))
+    }
 }
 
 /// A write of one key.

@@ -2,6 +2,9 @@
 
 pub(crate) mod commands;
 
+use std::iter;
+
+use driftless_core::resp::{Value, decode};
 use driftless_core::ring::Ack;
 use driftless_core::{Key, Keyspace};
 
@@ -11,6 +14,7 @@ use crate::check::{Moment, Reply};
 use crate::connections::client::role;
 use crate::connections::reply::{self, Answer};
 use crate::connections::{Clients, Connections};
+use crate::generate::Generator;
 use crate::machines::chances::Indices as _;
 use crate::options::EventualWorkload;
 use crate::queue::{MS, Time};
@@ -29,6 +33,8 @@ const CHANGE_EVERY: Time = 300 * MS;
 #[derive(Debug, Default)]
 pub(crate) struct Eventual {
     states: PerClient<EventualClient>,
+    /// With `goes_on`, the source of half of their commands.
+    generator: Option<Generator>,
 }
 
 /// The meaning of an answer to such a client.
@@ -71,6 +77,8 @@ impl Workload for Eventual {
     /// Adds the clients that the workload asks for.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         let Some(workload) = clients.options.workload.eventual else { return };
+        let chance = &mut clients.machines.chances.eventual;
+        self.generator = clients.options.workload.goes_on.then(|| Generator::of_eventual(chance));
         let working = (0..workload.clients).map(|at| (Task::Works, KEYSPACES[at / 2 % 2]));
         let changing = workload.changes_kind.then_some((Task::ChangesKind, CHANGING));
         for (task, keyspace) in working.chain(changing).chain([(Task::Probes, KEYSPACES[0])]) {
@@ -149,8 +157,8 @@ impl Workload for Eventual {
             }
             EventualAnswer::Known { id, .. } => self.eventual_answered(client, id, answer, clients),
             EventualAnswer::Executed(ids) => {
-                let Ok((Answer::Many(replies), ..)) = reply::take(answer) else { return };
-                for (id, reply) in ids.into_iter().zip(&replies) {
+                let Ok(Some((Value::Array(mut replies), _))) = decode(answer) else { return };
+                for (id, reply) in ids.into_iter().zip(iter::from_fn(|| replies.next_encoded())) {
                     self.judge(client, id, reply, clients);
                 }
             }
@@ -228,14 +236,14 @@ impl Eventual {
                 format!("client {client} got MOVED for an eventual key"),
             );
         }
-        if let Ok((Answer::One(reply), ..)) = reply::take(answer) {
-            self.eventual_client(client).is_served = reply == Reply::Ok;
-            self.judge(client, id, &reply, clients);
-        }
+        self.eventual_client(client).is_served = answer == b"+OK\r\n";
+        self.judge(client, id, answer, clients);
     }
 
     /// Shows the checkers the reply to one command, which may be part of a transaction.
-    fn judge(&mut self, client: usize, id: CommandId, reply: &Reply, clients: &mut Clients<'_>) {
+    fn judge(&mut self, client: usize, id: CommandId, answer: &[u8], clients: &mut Clients<'_>) {
+        clients.findings.eventual.replied(Moment(clients.machines.now), id, answer);
+        let Ok((Answer::One(ref reply), ..)) = reply::take(answer) else { return };
         let mut words = clients.findings.eventual.line(id).split(' ');
         if let (Some("SET"), Some(name), Reply::Ok) = (words.next(), words.next(), reply) {
             let keyspace = self.eventual_client(client).keyspace;

@@ -54,17 +54,18 @@ impl Mixed {
         let chance = &mut clients.machines.chances.extras;
         let partition = PartitionId(chance.between(first.into(), u64::from(end) - 1) as u32);
         let count = chance.between(1, 8) as usize;
+        let tag = (clients.options.workload.goes_on && chance.chance(1, 4)).then_some("{w1}");
         let watch = self.watches[client].as_ref();
         let after = watch.and_then(|watch| *watch.0.get(&partition)?);
         let last = clients.checkers.watched_changes().last(partition);
         let place = after.map_or("$".to_string(), |place| place.0.to_string());
-        let name = partition.0.to_string();
-        let most = count.to_string();
-        let parts = [b"CHANGES", name.as_bytes(), place.as_bytes(), b"COUNT", most.as_bytes()];
+        let pattern = tag.map_or_default(|tag| format!("MATCH {tag}*"));
+        let line = format!("CHANGES {} {place} COUNT {count} {pattern}", partition.0);
+        let parts: Vec<_> = line.split_whitespace().map(str::as_bytes).collect();
         clients.send_unrecorded(
             client,
             &parts,
-            OnAnswer::Changes(ChangesRequest { partition, after, count, last }),
+            OnAnswer::Changes(ChangesRequest { partition, after, count, tag, last }),
         );
     }
 

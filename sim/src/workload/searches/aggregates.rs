@@ -6,9 +6,11 @@ use driftless_core::resp::{Value, decode};
 use driftless_core::rng::Chance;
 
 use super::queries::{NAMES, filter};
-use super::{blob, pick, vector, words};
+use super::{About, blob, pick, vector, words};
+use crate::connections::Clients;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
+use crate::queue::MS;
 
 const REDUCERS: [&str; 7] = [
     "COUNT 0",
@@ -21,42 +23,132 @@ const REDUCERS: [&str; 7] = [
 ];
 const LIMITS: [&str; 5] = ["LIMIT 0 100", "LIMIT 0 100", "LIMIT 0 2", "LIMIT 1 3", "LIMIT 0 0"];
 
-/// The index and the number of the cursor that each client has been given last. A client that
-/// misses a reply reads no further, because that page is lost.
+/// The default of MAXIDLE, in milliseconds.
+const IDLE_MS: u64 = 300_000;
+
+/// The cursor that each client has been given last. A client that misses a reply reads no further,
+/// because that page is lost.
 #[derive(Debug, Default)]
-pub(super) struct Aggregates(BTreeMap<usize, (usize, i64)>);
+pub(super) struct Aggregates {
+    open: BTreeMap<usize, Cursor>,
+    /// The last one that was read to its end, deleted or refused. Any client may try it again.
+    ended: Option<Cursor>,
+}
 
-impl Aggregates {
-    /// The next command of a client, with its index.
-    pub(super) fn draw(
-        &mut self,
-        client: usize,
-        index: usize,
-        chance: &mut Chance,
-    ) -> Option<(usize, Command)> {
-        if let Some((index, id)) = self.0.remove(&client) {
-            let action = if chance.chance(1, 12) { "DEL" } else { "READ" };
-            return Some((index, words(&format!("FT.CURSOR {action} {} {id}", NAMES[index]))));
-        }
-        let index = if chance.chance(1, 4) { NAMES.len() - 1 } else { index };
-        match chance.index(20) {
-            0 => Some((index, words(&format!("FT.TAGVALS {} t", NAMES[index])))),
-            1..6 => Some((index, aggregate(NAMES[index], chance))),
-            _ => None,
-        }
-    }
+/// A cursor as a command on it has found it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cursor {
+    index: usize,
+    /// 0 until its first page.
+    id: i64,
+    rows: usize,
+    idle_ms: u64,
+    /// When its last command was sent, and when that was answered.
+    sent: Visit,
+    answered: Visit,
+    /// The earliest time at which it may end by itself.
+    lasts_until: u64,
+    is_gone: bool,
+}
 
-    pub(super) fn replied(&mut self, client: usize, index: usize, reply: &[u8]) {
-        if let Ok(Some((Value::Array(mut parts), _))) = decode(reply)
-            && let Some(Value::Array(_) | Value::Map(_)) = parts.next()
-            && let Some(Value::Integer(id @ 1..)) = parts.next()
-        {
-            self.0.insert(client, (index, id));
-        }
+/// A run of a node, and the time of its monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Visit {
+    run: (usize, u32),
+    mono: u64,
+    goes_on: bool,
+}
+
+impl Visit {
+    pub(super) fn of(client: usize, clients: &Clients<'_>) -> Self {
+        let state = &clients.connections[client];
+        let mono = clients.machines.nodes[state.node].clock.read(clients.machines.now).mono.0;
+        let goes_on = clients.options.workload.goes_on;
+        Self { run: (state.node, state.boot), mono, goes_on }
     }
 }
 
-fn aggregate(name: &str, chance: &mut Chance) -> Command {
+impl Aggregates {
+    /// The next command of a client.
+    pub(super) fn draw(
+        &mut self,
+        (client, now): (usize, Visit),
+        index: usize,
+        chance: &mut Chance,
+    ) -> Option<(About, Command)> {
+        let again = || self.ended.filter(|_| now.goes_on && chance.chance(1, 12));
+        if let Some(mut cursor) = self.open.remove(&client).or_else(again) {
+            let Cursor { index, id, idle_ms, sent, answered, .. } = cursor;
+            cursor.is_gone |= now.run != sent.run || now.mono > answered.mono + idle_ms * MS;
+            cursor.lasts_until = sent.mono + idle_ms * MS;
+            cursor.sent = now;
+            let action = if chance.chance(1, 12) { "DEL" } else { "READ" };
+            let mut line = format!("FT.CURSOR {action} {} {id}", NAMES[index]);
+            if action == "READ" && now.goes_on && chance.chance(1, 4) {
+                cursor.rows = 1 + chance.index(3);
+                line = format!("{line} COUNT {}", cursor.rows);
+            }
+            return Some((About(index, Some(cursor)), words(&line)));
+        }
+        let index = if chance.chance(1, 4) { NAMES.len() - 1 } else { index };
+        let command = match chance.index(20) {
+            0 => words(&format!("FT.TAGVALS {} t", NAMES[index])),
+            1..6 => aggregate(NAMES[index], now.goes_on, chance),
+            _ => return None,
+        };
+        let option = |name: &str| {
+            let at = command.iter().rposition(|word| word == name.as_bytes())?;
+            str::from_utf8(&command[at + 1]).ok()?.parse::<u64>().ok()
+        };
+        let cursor = Cursor {
+            index,
+            id: 0,
+            rows: option("COUNT").unwrap_or(0) as usize,
+            idle_ms: option("MAXIDLE").unwrap_or(IDLE_MS),
+            sent: now,
+            answered: now,
+            lasts_until: u64::MAX,
+            is_gone: false,
+        };
+        Some((About(index, Some(cursor)), command))
+    }
+
+    /// Judges when a cursor ends, and the size of a page. `Err` says what is wrong.
+    pub(super) fn replied(
+        &mut self,
+        (client, now): (usize, Visit),
+        cursor: Cursor,
+        reply: &[u8],
+    ) -> Result<(), &'static str> {
+        let is_refused = reply.starts_with(b"-Cursor ");
+        if is_refused && !cursor.is_gone && now.mono < cursor.lasts_until {
+            return Err("a cursor ends before its last page, and before its MAXIDLE");
+        }
+        if cursor.is_gone && !reply.starts_with(b"-") {
+            return Err("a cursor is still there after its end, or at another node");
+        }
+        if let Ok(Some((Value::Array(mut parts), _))) = decode(reply)
+            && let Some(Value::Array(page)) = parts.next()
+            && let Some(Value::Integer(id)) = parts.next()
+        {
+            let rows = page.len() - 1;
+            if rows > cursor.rows || id != 0 && rows < cursor.rows {
+                return Err("a page has another number of rows than COUNT");
+            }
+            if id != 0 {
+                self.open.insert(client, Cursor { id, answered: now, ..cursor });
+                return Ok(());
+            }
+        }
+        // A refusal by another node leaves it open at its own.
+        if cursor.id != 0 && now.run == cursor.answered.run && (is_refused || reply[0] != b'-') {
+            self.ended = Some(Cursor { is_gone: true, ..cursor });
+        }
+        Ok(())
+    }
+}
+
+fn aggregate(name: &str, goes_on: bool, chance: &mut Chance) -> Command {
     let is_knn = chance.chance(1, 6);
     let mut text =
         if chance.chance(2, 3) { "*".into() } else { format!("({})", filter(chance, 1)) };
@@ -68,7 +160,10 @@ fn aggregate(name: &str, chance: &mut Chance) -> Command {
         !stage.is_empty()
     };
     add(chance, &["", "", "FILTER exists(@w)", "FILTER exists(@n) APPLY @n*2 AS n"]);
-    if add(chance, &["", "", "SORTBY 2 @n ASC", "SORTBY 2 @w DESC"]) || chance.chance(1, 6) {
+    let is_sorted = add(chance, &["", "", "SORTBY 2 @n ASC", "SORTBY 2 @w DESC"]);
+    if is_sorted && goes_on && chance.chance(1, 3) {
+        add(chance, &["", "MAX 3"]);
+    } else if is_sorted || chance.chance(1, 6) {
         add(chance, &LIMITS);
     }
     if add(chance, &["", "GROUPBY 0", "GROUPBY 1 @w", "GROUPBY 1 @n", "GROUPBY 2 @w @n"]) {
@@ -80,7 +175,9 @@ fn aggregate(name: &str, chance: &mut Chance) -> Command {
         }
         add(chance, &["", "", "APPLY @count*2 AS twice", "GROUPBY 1 @count REDUCE COUNT 0 AS all"]);
     }
-    add(chance, &["", "", "WITHCURSOR COUNT 1", "WITHCURSOR COUNT 2"]);
+    if add(chance, &["", "", "WITHCURSOR COUNT 1", "WITHCURSOR COUNT 2"]) && goes_on {
+        add(chance, &["", "MAXIDLE 1", "MAXIDLE 40", "MAXIDLE 120", "MAXIDLE 400"]);
+    }
     let mut options = words(&format!("{line} DIALECT 2"));
     if is_knn {
         text = format!("{text}=>[KNN {} @v $from AS d]", chance.between(1, 5));

@@ -9,13 +9,14 @@ mod writes;
 use driftless_core::ring::Level;
 use driftless_core::rng::Chance;
 
+use crate::check::as_modelled::searches;
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
 use crate::workload::Workload;
-use aggregates::Aggregates;
+use aggregates::{Aggregates, Cursor, Visit};
 use queries::{INDEXES, NAMES};
 use writes::Writer;
 
@@ -36,9 +37,9 @@ pub(crate) struct Searches {
     has_sent_login: bool,
 }
 
-/// The place in [`NAMES`] of the index that a command is about.
+/// The place in [`NAMES`] of the index that a command is about, and the cursor that it may use.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct About(usize);
+pub(crate) struct About(usize, Option<Cursor>);
 
 impl Workload for Searches {
     type Tag = About;
@@ -79,8 +80,12 @@ impl Workload for Searches {
         clients.act_after(client, pause);
     }
 
-    fn replied(&mut self, client: usize, About(index): About, reply: &[u8], _: &mut Clients<'_>) {
-        self.aggregates.replied(client, index, reply);
+    fn replied(&mut self, client: usize, about: About, reply: &[u8], clients: &mut Clients<'_>) {
+        let About(index, cursor) = about;
+        let visit = (client, Visit::of(client, clients));
+        if let Some(Err(what)) = cursor.map(|it| self.aggregates.replied(visit, it, reply)) {
+            clients.report_violation(searches::NAME, what.into());
+        }
         let text = String::from_utf8_lossy(reply);
         if text.ends_with("no such index\r\n") || text.starts_with("-Unknown") {
             self.exists[index] = false;
@@ -110,6 +115,7 @@ impl Searches {
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let writer = Writer::new(clients.options);
         let is_upgraded = is_upgraded(client, clients);
+        let visit = (client, Visit::of(client, clients));
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
         if is_upgraded && chance.chance(1, 8) {
@@ -122,10 +128,10 @@ impl Searches {
             writes.extend(self.created[index].clone());
         }
         let may_aggregate = is_upgraded && self.exists[index];
-        let (index, last) = match may_aggregate.then(|| self.aggregates.draw(client, index, chance))
+        let (about, last) = match may_aggregate.then(|| self.aggregates.draw(visit, index, chance))
         {
-            Some(Some((index, command))) => (index, Some(command)),
-            _ => (index, chance.chance(3, 4).then(|| self.on_index(index, chance))),
+            Some(Some((about, command))) => (about, Some(command)),
+            _ => (About(index, None), chance.chance(3, 4).then(|| self.on_index(index, chance))),
         };
         // The reply to such a command does not show whether an index of its own name exists.
         let changing = (is_upgraded && chance.chance(1, 2)).then(|| changes::draw(chance));
@@ -134,7 +140,7 @@ impl Searches {
         }
         match last {
             Some(command) if command.len() == 1 => clients.send_untagged(client, &borrow(&command)),
-            Some(command) => clients.send_unrecorded(client, &borrow(&command), About(index)),
+            Some(command) => clients.send_unrecorded(client, &borrow(&command), about),
             None => {}
         }
     }

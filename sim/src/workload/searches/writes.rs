@@ -5,7 +5,7 @@ use driftless_core::rng::Chance;
 use super::{blob, pick, vector, words};
 use crate::check::model::database::indexes::SEARCHED;
 use crate::generate::body::{BODIES, Ending};
-use crate::generate::{Command, script};
+use crate::generate::{Command, ballast, script};
 use crate::machines::chances::Indices as _;
 use crate::options::Options;
 use crate::workload::modelled::MOST_STEPS;
@@ -16,6 +16,31 @@ const TEXTS: [&str; 6] =
 const POINTS: [&str; 6] = ["0,0", "0,1", "1,1", "2,1", "2,3", "3,2"];
 const NUMBERS: [&str; 8] = ["0", "1", "1", "2", "2", "3", "-1", "2.5"];
 
+/// They shorten and grow the fields of a document, and take it across the size at which the core
+/// indexes its text. `PAD` stands for an object of about that size.
+const EDITS: [&str; 20] = [
+    "MERGE $ PAD",
+    "MERGE $ PAD",
+    "MERGE $ PAD",
+    "MERGE $ PAD",
+    "DEL $.pad",
+    "ARRTRIM $.pad 2 -2",
+    "ARRPOP $.pad 0",
+    "DEL $.pad[?(@.n==1)]",
+    "NUMINCRBY $..n 1",
+    "NUMMULTBY $.n 2",
+    r#"STRAPPEND $.w ",red""#,
+    r#"ARRAPPEND $.t "y""#,
+    r#"ARRINSERT $.g 0 "3,2""#,
+    "ARRPOP $.*",
+    "ARRTRIM $.t 1 1",
+    "DEL $.t[0]",
+    "SET $.v[1] 3",
+    r#"SET $.t ["z","y"]"#,
+    r#"MERGE $ {"n":null,"w":"reed"}"#,
+    "CLEAR $['t','n']",
+];
+
 /// What the writes of a run may do.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Writer {
@@ -23,6 +48,8 @@ pub(super) struct Writer {
     may_loop: bool,
     /// Whether no other client counts on the keys of keyspace 0.
     pub(super) may_flush: bool,
+    /// Whether documents may be large, and get edits of all kinds.
+    edits: bool,
 }
 
 /// The keys of one command or transaction.
@@ -35,7 +62,11 @@ struct Keys {
 impl Writer {
     pub(super) fn new(options: &Options) -> Self {
         let may_loop = options.limits.script_steps <= MOST_STEPS;
-        Self { may_loop, may_flush: options.workload.mixed_commands }
+        Self {
+            may_loop,
+            may_flush: options.workload.mixed_commands,
+            edits: options.workload.goes_on,
+        }
     }
 
     /// A write, a script or a transaction.
@@ -65,6 +96,11 @@ impl Writer {
         let any = keys.any(chance);
         let field = pick(chance, &["t", "n", "w", "v"]);
         let ttl = pick(chance, &["1", "20", "100", "400", "3000"]);
+        if self.edits && chance.chance(1, 3) {
+            let (name, arguments) = pick(chance, &EDITS).split_once(' ').expect("it has a path");
+            let large = format!(r#"{{"pad":[{}]}}"#, ballast(chance));
+            return words(&format!("JSON.{name} {tree} {}", arguments.replace("PAD", &large)));
+        }
         let line = match chance.index(40) {
             0..10 => return [words(&format!("HSET {hash}")), fields(chance)].concat(),
             10..19 => return [words(&format!("JSON.SET {tree} $")), vec![json(chance)]].concat(),

@@ -10,14 +10,14 @@ const LIMIT_ERRORS: [&str; 2] =
 
 /// The way that an answer has taken to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(crate) enum Way {
     Direct(Proto),
     /// Through Lua, which speaks RESP2 and has only floating-point numbers.
     Script,
 }
 
 impl Way {
-    pub(super) fn fits(self, answer: &Answer, got: &Value<'_>) -> bool {
+    pub(crate) fn fits(self, answer: &Answer, got: &Value<'_>) -> bool {
         let is_resp3 = self == Self::Direct(Proto::Resp3);
         let answer = answer.in_protocol(is_resp3);
         match (answer, got) {

@@ -12,13 +12,13 @@ use driftless_core::placement::Partitioning;
 use driftless_core::store::Store;
 use driftless_core::{Index, Keyspace, PartitionId, ReplicaView, Role, Term};
 
-use super::doubts;
 use super::locks::{Call, Finished, Locks};
 use super::request::{Fingerprint, Operation, Request, Watched, Work};
 use super::state::{Effect, Site, State};
 use super::stored::{self, Witness};
 use super::texts::Texts;
 use super::versions::Versions;
+use super::{doubts, watchers};
 use crate::check::batch::{self, Streams};
 use crate::check::incidents::Pace;
 use crate::check::model::database::indexes::{INDEXED, is_searched};
@@ -103,6 +103,8 @@ pub(super) struct Log {
     proposed: BTreeMap<(Term, u64), (Term, Vec<u8>)>,
     /// The parts of a large batch, so far.
     parts: Vec<u8>,
+    /// The version and the step of each write whose changes have yet to be compared.
+    unwatched: Vec<(u64, usize)>,
     /// The number of steps when a replica was last compared with the model.
     compared: usize,
     /// Whether it evicted keys while it was filled, or shifted their times.
@@ -138,6 +140,7 @@ impl Log {
             dumps: Rc::default(),
             proposed: BTreeMap::new(),
             parts: Vec::new(),
+            unwatched: Vec::new(),
             compared: 0,
             differs_from_sources: false,
             has_lost_writes: false,
@@ -343,6 +346,7 @@ impl Log {
             // Its snapshot may be of entries that were lost earlier.
             self.is_lost |= self.has_lost_writes && self.links.len() as u64 <= view.before.0 + 1;
             self.has_lost_writes = true;
+            self.unwatched.clear();
             self.replaced_at = Some(self.steps.len());
             let kept = self.writes.partition_point(|(index, _)| *index < self.links.len());
             self.undone.extend(self.writes.drain(kept..).map(|(_, work)| work));
@@ -371,6 +375,9 @@ impl Log {
         let mut operations = Vec::new();
         let mut applied = Vec::new();
         let read = batch::each(body, |forwarded, operation, _| {
+            if let [kind @ 64..=95, ..] = operation {
+                link.state.budget = Some(1 << (kind - 64));
+            }
             let is_fresh = forwarded.is_none() || Rc::make_mut(&mut link.streams).take(forwarded);
             operations.push(if is_fresh {
                 Operation::decode(operation)
@@ -427,6 +434,7 @@ impl Log {
             let work = Work { requests, is_transaction: true };
             self.versions.wrote(version, &work, [&states[0].database, &state.database]);
             self.causes.insert(self.steps.len(), Cause::Writes(std::mem::take(&mut state.effects)));
+            self.unwatched.push((version, self.steps.len()));
             self.steps.push((at, state.clone()));
             self.writes.push((self.links.len(), work));
         }
@@ -544,6 +552,10 @@ impl Log {
         };
         let partition = self.id;
         let dumps = &Rc::clone(&self.dumps);
+        // An earlier release undoes a script by further writes.
+        if !work.requests.iter().filter_map(|it| it.limits).any(|it| it.undoes_by_writing) {
+            self.unwatched.push((version, self.steps.len()));
+        }
         let version = Some(version);
         let site = Site { partition, partitioning, witness, dumps, version, across: None };
         let answer = self.write(work, watched, site, state);
@@ -650,6 +662,9 @@ impl Log {
         }
         if is_latest {
             self.compared = self.steps.len();
+            for (version, step) in std::mem::take(&mut self.unwatched) {
+                watchers::check(self, step, version, view.store())?;
+            }
         }
         Ok(())
     }

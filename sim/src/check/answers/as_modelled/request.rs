@@ -41,8 +41,8 @@ fn code_of(name: &str) -> u32 {
 
 /// A command with a known name and a right number of arguments.
 #[derive(Clone, Debug)]
-pub(super) struct Request {
-    pub(super) spec: &'static Spec,
+pub(crate) struct Request {
+    pub(crate) spec: &'static Spec,
     pub(super) keyspace: u8,
     pub(super) words: Command,
     /// The user that runs it, unless that may do everything.
@@ -72,7 +72,7 @@ pub(super) struct Limits {
 pub(super) type Fingerprint = Command;
 
 impl Request {
-    pub(super) fn new(keyspace: u8, words: Command) -> Option<Self> {
+    pub(crate) fn new(keyspace: u8, words: Command) -> Option<Self> {
         Some(Self::of(spec_of(&words)?, keyspace, words))
     }
 
@@ -105,7 +105,7 @@ impl Request {
     }
 
     /// The names of its keys.
-    pub(super) fn keys(&self) -> Vec<Bytes> {
+    pub(crate) fn keys(&self) -> Vec<Bytes> {
         self.with_args(|args| self.spec.keys_in(args).map(|it| self.words[it.0].clone()).collect())
     }
 
@@ -115,13 +115,13 @@ impl Request {
     }
 
     /// Whether it uses no other keys than those that it names.
-    pub(super) fn names_its_keys(&self) -> bool {
+    pub(crate) fn names_its_keys(&self) -> bool {
         let has_patterns = self.with_args(|args| !command::patterns(self.spec, args).is_empty());
         !self.spec.keys.is_empty() && !self.spec.runs_script() && !has_patterns
     }
 
     /// The arguments behind the name, and behind that of a subcommand.
-    pub(super) fn args(&self) -> &[Bytes] {
+    pub(crate) fn args(&self) -> &[Bytes] {
         &self.words[1 + usize::from(self.spec.name.contains('|'))..]
     }
 

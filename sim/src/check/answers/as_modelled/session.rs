@@ -207,6 +207,12 @@ impl Session {
                 }
                 self.expect(Answer::OK, answer)
             }
+            "reset" if answer == b"+RESET\r\n" => {
+                self.user = "default".into();
+                self.watched.clear();
+                self.outside_of_transaction(request, answer);
+                Due::Refused(self.transaction.take().map_or_default(|it| it.queued))
+            }
             "acl|dryrun" => self.expect(users.dry_run(&words[2], &words[3..]), answer),
             _ => self.outside_of_transaction(request, answer),
         }

@@ -14,7 +14,7 @@ use super::request::{Request, Work};
 use super::scripts;
 use super::stored::Witness;
 use super::texts::Texts;
-use crate::check::model::database::{self, Answer, Clock, Database, Dumps, Keys, Place};
+use crate::check::model::database::{self, Answer, Clock, Database, Dumps, Keys, Place, Value};
 use crate::excuse::Excuse;
 
 /// A partition as the model has it.
@@ -28,6 +28,8 @@ pub(super) struct State {
     pub(super) audience: Audience,
     /// Whether trimming with `~` spares less than 4 KB.
     pub(super) trims_by_size: bool,
+    /// The most bytes that a write may store or return, if an entry has named them.
+    pub(super) budget: Option<usize>,
     /// Whether a resharding has stopped its writes.
     pub(super) is_sealed: bool,
     /// The locks of transactions across partitions, and the last batch that has asked for some.
@@ -110,6 +112,7 @@ impl State {
             let witness = &|name: &[u8]| site.witness?.members(*keyspace, name);
             let clock =
                 Clock { now: self.now, is_exact: version.is_some(), skew: self.skew, shift };
+            let unchanged = self.database.clone();
             let database = &mut self.database;
             let keyspace = *keyspace;
             let dumps = site.dumps;
@@ -119,6 +122,10 @@ impl State {
             let answer = keys.run(spec.name, request.args());
             if keys.is_unsure {
                 self.doubt(Excuse::EffectUnspecified, site);
+            }
+            if self.budget.is_some_and(|most| claim(request, &answer, &unchanged) > most) {
+                self.database = unchanged;
+                return Answer::Error("ERR the write would store or return more than");
             }
             answer
         } else {
@@ -137,5 +144,23 @@ impl State {
     pub(super) fn doubt(&mut self, reason: Excuse, site: Site<'_>) {
         reason.count_if(!self.is_unsure && site.version.is_some());
         self.is_unsure = true;
+    }
+}
+
+/// The bytes of one string that a write stores or returns beyond its arguments. The collections of
+/// a run are too small to reach a budget.
+fn claim(request: &Request, answer: &Answer, before: &Database) -> usize {
+    let item = || before.get(&(request.keyspace, request.words[1].clone()));
+    let length = || match item().map(|it| &it.value) {
+        Some(Value::String(bytes)) => bytes.len(),
+        _ => 0,
+    };
+    match (request.spec.name, answer) {
+        ("getdel" | "getex" | "getset" | "set", Answer::Bulk(old)) => old.len(),
+        ("copy", Answer::Integer(1)) => length(),
+        ("setrange", Answer::Integer(new)) => {
+            (new.unsigned_abs() as usize - length()).saturating_sub(request.words[3].len())
+        }
+        _ => 0,
     }
 }

@@ -5,6 +5,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::schema::take_all;
 use super::{Found, Query, Schema, take_count, take_word};
 use crate::check::model::database::{Bytes, Database};
 
@@ -43,7 +44,7 @@ enum Stage {
     Double(String, String),
     /// `GROUPBY count @name ...`
     Group(Vec<String>, Vec<Reducer>),
-    /// `SORTBY 2 @name order LIMIT offset count`, or only the LIMIT.
+    /// `SORTBY 2 @name order [LIMIT offset count | MAX count]`, or only the LIMIT.
     Page { by: Option<String>, is_descending: bool, offset: usize, count: usize },
 }
 
@@ -67,6 +68,7 @@ impl Pipeline {
         while *rest.first()? != b"DIALECT" {
             match &*take_word(rest)? {
                 "WITHCURSOR" => _ = rest.split_off(..2)?,
+                "MAXIDLE" => _ = take_count(rest)?,
                 "REDUCE" => match stages.last_mut()? {
                     Stage::Group(_, reducers) => reducers.push(Reducer::parse(rest)?),
                     _ => return None,
@@ -138,13 +140,12 @@ impl Stage {
             "SORTBY" if take_count(rest)? == 2 => {
                 let by = Some(take_property(rest)?);
                 let is_descending = take_word(rest)? == "DESC";
-                (take_word(rest)? == "LIMIT").then_some(())?;
-                Self::Page {
-                    by,
-                    is_descending,
-                    offset: take_count(rest)?,
-                    count: take_count(rest)?,
-                }
+                let (offset, count) = if take_all(rest, &["LIMIT"]) {
+                    (take_count(rest)?, take_count(rest)?)
+                } else {
+                    (0, if take_all(rest, &["MAX"]) { take_count(rest)? } else { 10 })
+                };
+                Self::Page { by, is_descending, offset, count }
             }
             "LIMIT" => {
                 let offset = take_count(rest)?;

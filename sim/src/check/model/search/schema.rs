@@ -201,7 +201,7 @@ pub(super) fn is_stop_word(word: &str) -> bool {
 }
 
 /// Takes these words, if they come next.
-fn take_all(rest: &mut &[Bytes], words: &[&str]) -> bool {
+pub(super) fn take_all(rest: &mut &[Bytes], words: &[&str]) -> bool {
     let next = rest.iter().take(words.len()).map(Vec::as_slice);
     next.eq(words.iter().map(|it| it.as_bytes())) && rest.split_off(..words.len()).is_some()
 }
