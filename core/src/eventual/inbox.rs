@@ -4,12 +4,13 @@
 use alloc::collections::BTreeMap;
 
 use crate::bytes::Malformed;
-use crate::command::{self, Scope};
+use crate::command::{self, Scope, Spec};
 use crate::context::{Arrival, Context, Origin, Receiver, Request};
 use crate::eventual::uses_keys;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Command, Fate, Manner};
 use crate::resp::ArgsBuffer;
+use crate::ring::Level;
 use crate::time::Instant;
 
 /// The attempts of other nodes. They outlast the replica, so that no command runs twice.
@@ -140,9 +141,11 @@ pub(super) fn open<'a>(
     let Command { life, attempt, id, proto, keyspace, .. } = *command;
     let args = buffer.decode(command.args)?;
     let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
+    // The sender may have a newer ring, with a higher level.
+    let is_of_keys = |spec: &Spec| uses_keys(spec, Level::RELEASE_0_8);
     let has_only_keys = match spec.scope {
-        Scope::Exec => command::queued_in(&args)?.iter().all(|queued| uses_keys(queued.spec)),
-        _ => uses_keys(spec),
+        Scope::Exec => command::queued_in(&args)?.iter().all(|queued| is_of_keys(queued.spec)),
+        _ => is_of_keys(spec),
     };
     if !has_only_keys || command::refusal_in_eventual(spec, &args).is_some() {
         return Err(Malformed);

@@ -29,7 +29,7 @@ use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::ids::{NodeId, PartitionId};
 use crate::peers::Peers;
-use crate::ring::{Ring, Row};
+use crate::ring::{Level, Ring, Row};
 use crate::time::Instant;
 
 pub(crate) use eviction::Evictors;
@@ -45,9 +45,11 @@ pub(crate) fn is_founded(ring: &Ring) -> bool {
     ring.epoch().0 > 0
 }
 
-/// Whether a command reads or changes the keys of its keyspace.
-pub(crate) fn uses_keys(spec: &Spec) -> bool {
-    command::may_join(spec) && !spec.has(ADMIN)
+/// Whether a command reads or changes the keys of its keyspace. A replica of release 0.7 takes no
+/// command of administrators, not even DEBUG OBJECT, which names a key.
+pub(crate) fn uses_keys(spec: &Spec, level: Level) -> bool {
+    let inspects_key = !spec.keys.is_empty() && level >= Level::RELEASE_0_8;
+    command::may_join(spec) && (!spec.has(ADMIN) || inspects_key)
 }
 
 /// Whether this node is the first one of a target that it hears. That node sweeps the partition.

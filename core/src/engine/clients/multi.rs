@@ -476,7 +476,7 @@ fn home_of(
     if spec.id == FLUSHALL && !ring.eventual_keyspaces().is_empty() {
         return Err(BOTH_KINDS);
     }
-    let is_eventual = ring.eventual_keyspaces().has(keyspace) && uses_keys(spec);
+    let is_eventual = ring.eventual_keyspaces().has(keyspace) && uses_keys(spec, ring.level());
     let partitioning =
         if is_eventual { ring.partitioning_for(keyspace) } else { ring.partitioning() };
     if spec.id == SWAPDB

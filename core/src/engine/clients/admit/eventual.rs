@@ -33,7 +33,7 @@ pub(in crate::engine::clients) fn level_of(
         (Scope::Exec, Some(it)) if it.partition.is_some() || it.eventual.is_some() => it.eventual?,
         (Scope::Exec, Some(it)) if it.has_script => return None,
         (Scope::Exec | Scope::Wait, _) => keyspace_of(connection),
-        _ if uses_keys(spec) && spec.id != FLUSHALL => keyspace_of(connection),
+        _ if uses_keys(spec, ring.level()) && spec.id != FLUSHALL => keyspace_of(connection),
         _ => return None,
     };
     let level = connection.ack.unwrap_or(ring.settings().ack[usize::from(keyspace.0)]);
