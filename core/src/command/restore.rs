@@ -271,10 +271,7 @@ impl Restored {
                 keys.store.set_document(key, text, deadline, version);
             }
             Self::Collection(collection) => {
-                keys.store.set_items(key, &collection, version);
-                if deadline.is_some() {
-                    keys.store.set_expiry(key, deadline, version);
-                }
+                keys.store.set_items_until(key, &collection, deadline, version);
             }
         }
         keys.note(EventClass::Generic, "restore", key);

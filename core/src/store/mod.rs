@@ -366,10 +366,21 @@ impl Store {
 
     /// Sets a key to a collection, without a deadline. An empty one removes the key.
     pub fn set_items(&mut self, key: Key<'_>, collection: &Collection, version: Version) {
+        self.set_items_until(key, collection, None, version);
+    }
+
+    /// The same with a deadline. Watchers see both as one change.
+    pub(crate) fn set_items_until(
+        &mut self,
+        key: Key<'_>,
+        collection: &Collection,
+        expires_at: Option<WallTime>,
+        version: Version,
+    ) {
         if collection.items().is_empty() {
             self.remove(key, version);
         } else {
-            self.set_content(key, Content::Items(collection.items()), None, version);
+            self.set_content(key, Content::Items(collection.items()), expires_at, version);
         }
     }
 
