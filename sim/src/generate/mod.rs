@@ -77,22 +77,20 @@ impl Generator {
     /// A generator of the rows that `admits` accepts.
     pub fn new(chance: &mut Chance, admits: impl Fn(&Spec) -> bool) -> Self {
         let types: Vec<_> = (0..chance.between(1, 4)).map(|_| pick(chance, &TYPES)).collect();
-        Self::of_types(types, chance, admits)
+        Self::of(types, chance, admits)
     }
 
     /// A generator for [`Self::on_keys`] in an eventual keyspace. Some of its options are refused.
-    pub(crate) fn of_eventual(chance: &mut Chance) -> Self {
+    pub(crate) fn of_eventual(chance: &mut Chance, meets_0_7: bool) -> Self {
         let mut types = vec!["string", "hash", "hash", "set", "sorted-set"];
         types.extend(chance.chance(1, 3).then(|| pick(chance, &["bitmap", "geo"])));
         let merges = |spec: &Spec| !matches!(spec.merging, Merging::Refused(_));
-        Self::of_types(types, chance, |spec| !spec.keys.is_empty() && merges(spec))
+        // Release 0.7 looks for the key of DEBUG OBJECT in a consensus partition.
+        let has_key = |spec: &Spec| !(spec.keys.is_empty() || meets_0_7 && spec.has(flag::ADMIN));
+        Self::of(types, chance, |spec| has_key(spec) && merges(spec))
     }
 
-    fn of_types(
-        types: Vec<&'static str>,
-        chance: &mut Chance,
-        admits: impl Fn(&Spec) -> bool,
-    ) -> Self {
+    fn of(types: Vec<&'static str>, chance: &mut Chance, admits: impl Fn(&Spec) -> bool) -> Self {
         let mut rows = [Vec::new(), Vec::new(), Vec::new()];
         for row in GRAMMAR.rows.values() {
             let Spec { name, docs, .. } = *row.spec;

@@ -160,19 +160,8 @@ impl<'a> Words<'a> {
                 let count = if self.chance.chance(1, 30) { 2_500 } else { 30 };
                 out.extend((0..count).map(|number| number.to_string().into()));
             }
-            Part::Name(name)
-                if self.generator.has_documents()
-                    && let Some(rule) = GRAMMAR.rules.get(&*format!("{name}_of_documents"))
-                    && self.chance.chance(1, 3) =>
-            {
-                self.expand(rule, group, out);
-            }
-            Part::Name(name)
-                if self.generator.goes_on
-                    && let Some(rule) = GRAMMAR.rules.get(&*format!("{name}_going_on"))
-                    && self.chance.chance(1, 8) =>
-            {
-                self.expand(rule, group, out);
+            Part::Name(name) if let Some(rule) = self.variant(name) => {
+                self.expand(rule, group, out)
             }
             Part::Name(name) => match GRAMMAR.rules.get(name) {
                 Some(rule) => self.expand(rule, group, out),
@@ -205,6 +194,15 @@ impl<'a> Words<'a> {
                 (0..self.repeats).for_each(|_| self.expand(part, group, out));
             }
         }
+    }
+
+    /// Now and then, the rule that takes the place of a name in this run.
+    fn variant(&mut self, name: &str) -> Option<&'static Part> {
+        let run = self.generator;
+        let all = [(run.has_documents(), "of_documents", 3), (run.goes_on, "going_on", 8)];
+        all.into_iter().filter(|it| it.0).find_map(|(_, end, odds)| {
+            GRAMMAR.rules.get(&*format!("{name}_{end}")).filter(|_| self.chance.chance(1, odds))
+        })
     }
 
     /// A word that the grammar names, but has no rule for.

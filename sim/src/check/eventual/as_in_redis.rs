@@ -46,7 +46,8 @@ pub(super) fn check_command(
 ) -> Option<Answer> {
     let request = request_of(line)?;
     let [name] = request.keys().try_into().ok()?;
-    let place = (0, name);
+    // The caller has looked up the first argument.
+    let place = (name == request.args()[0]).then_some((0, name))?;
     let mut database = Database::default();
     database.put(place.clone(), before.map(item_of));
     let answer = run(&request, &mut database, now)?;

@@ -33,7 +33,7 @@ pub struct Sender {
 
 /// Names a command until its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CommandId(usize);
+pub(crate) struct CommandId(pub(super) usize);
 
 #[derive(Debug)]
 pub(super) struct Command {
@@ -49,19 +49,13 @@ pub(super) struct Command {
 /// The commands of a run.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
-    all: Vec<Command>,
+    pub(super) all: Vec<Command>,
     /// By client: the answered writes of its connection, each with the highest reply to WAIT since.
     written: BTreeMap<u32, Vec<(Set, i64)>>,
     /// The values of the answered writes that begin with [`UNIQUE`], and when each was answered.
     pub(super) answered: BTreeMap<Vec<u8>, Moment>,
     /// The answered writes of keys that begin with [`OPEN`].
     pub(super) open: Vec<Set>,
-}
-
-impl Commands {
-    pub(super) fn get_mut(&mut self, id: CommandId) -> &mut Command {
-        &mut self.all[id.0]
-    }
 }
 
 impl EventualCheckers {
@@ -75,7 +69,7 @@ impl EventualCheckers {
     pub(crate) fn next_increment(&mut self, at: Moment, sender: Sender) -> CommandId {
         let (number, line) = self.sums.next();
         let id = self.sent(at, sender, line);
-        self.commands.get_mut(id).increment = Some(number);
+        self.commands.all[id.0].increment = Some(number);
         id
     }
 

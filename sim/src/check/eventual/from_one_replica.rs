@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::resp::{Proto, Value, decode};
+use driftless_core::resp::{Proto, decode};
 use driftless_core::store::Store;
 use driftless_core::{Key, WallTime};
 
@@ -30,9 +30,6 @@ const NAME: &str = "FromOneReplica";
 
 /// The only key that memory corruption hits.
 const CORRUPTIBLE: &[u8] = b"w";
-
-/// A key, or its absence, at the time of a wall clock.
-type Sight = (Option<Rc<Item>>, WallTime);
 
 /// The eventual keys in the pages of a backup so far.
 #[derive(Debug)]
@@ -61,34 +58,30 @@ impl EventualCheckers {
     /// [`EventualCheckers::answered`].
     pub(crate) fn replied(&mut self, at: Moment, id: CommandId, reply: &[u8]) {
         self.found.at = at;
-        let Command { sender, sent, ref line, ref right, .. } = *self.commands.get_mut(id);
+        let Command { sender, sent, ref line, ref right, .. } = self.commands.all[id.0];
         let keyspace = sender.keyspace;
-        let right = right.clone();
-        let request = as_in_redis::request_of(line).filter(|_| self.keyspaces.has(keyspace));
+        let is_judged = self.keyspaces.has(keyspace) && is_of_keys(reply);
+        let request = as_in_redis::request_of(line).filter(|_| is_judged);
         let (Some(request), Ok(Some((got, _)))) = (request, decode(reply)) else { return };
-        if !is_of_keys(&got) {
-            return;
-        }
         let fits = |answer: &Answer| Way::Direct(Proto::Resp2).fits(answer, &got);
         if let Some(right) = right {
-            if !fits(&right) {
+            if !fits(right) {
                 self.found.report(as_in_redis::NAME, || format!("a write should get `{right}`"));
             }
             return;
         }
         let names = BTreeSet::from_iter(request.keys());
         let place = |name| Place::of_key(Key { keyspace, name });
-        let is_in_flux = names.iter().any(|name| {
-            let place = place(name);
-            self.pasts(&place, sent).any(|past| past.is_in_flux(&place))
-        });
+        let is_in_flux = names
+            .iter()
+            .any(|name| self.pasts(&place(name), sent).any(|past| past.is_in_flux(&place(name))));
         // Each key may come from another replica and moment. In flux, those are too many.
         if Excuse::KeyInFlux.count_if(is_in_flux && names.len() > 1) {
             return;
         }
-        let mut choices = vec![(Database::default(), WallTime(1))];
+        let mut choices = vec![(Database::default(), 1)];
         for name in &names {
-            let sights = self.sights(&place(name), sent, &got);
+            let sights = self.sights(&place(name), sent, reply);
             let extended = choices.iter().flat_map(|(database, _)| {
                 sights.iter().map(|(item, now)| {
                     let mut database = database.clone();
@@ -102,7 +95,8 @@ impl EventualCheckers {
         let mut wanted = String::new();
         let is_explained = choices.iter().any(|(before, now)| {
             let mut after = before.clone();
-            let answer = as_in_redis::run(&request, &mut after, *now).unwrap_or(Answer::Any);
+            let answer =
+                as_in_redis::run(&request, &mut after, WallTime(*now)).unwrap_or(Answer::Any);
             let lacks_effect = after != *before && !is_in_flux;
             wanted = format!("`{answer}`{}", if lacks_effect { " and a change" } else { "" });
             fits(&answer) && !lacks_effect
@@ -122,16 +116,11 @@ impl EventualCheckers {
 
     /// What a command may have seen of a key, and when. Of all times that a clock has shown, it
     /// takes those at which the key changes, or at which a number in the reply is its TTL.
-    fn sights(&self, place: &Place, sent: Moment, got: &Value<'_>) -> Vec<Sight> {
-        let numbers = match got.clone() {
-            Value::Array(all) => all.collect(),
-            one => vec![one],
-        };
-        let numbers = numbers.into_iter().filter_map(|it| match it {
-            Value::Integer(number) => Some([number, number.saturating_mul(1_000)]),
-            _ => None,
-        });
-        let ttls: BTreeSet<_> = numbers.flatten().chain([0, 1]).collect();
+    fn sights(&self, place: &Place, sent: Moment, reply: &[u8]) -> Vec<(Option<Rc<Item>>, u64)> {
+        let text = String::from_utf8_lossy(reply);
+        let numbers = text.lines().filter_map(|it| it.strip_prefix(':')?.parse::<i64>().ok());
+        let ttls = numbers.flat_map(|it| [it, it.saturating_mul(1_000)]);
+        let ttls: BTreeSet<_> = ttls.chain([0, 1]).collect();
         let mut sights = Vec::new();
         for past in self.pasts(place, sent) {
             let Some(clock) = self.walls.shown_by(past.replica.node, (sent, self.found.at)) else {
@@ -148,11 +137,11 @@ impl EventualCheckers {
                 let times: BTreeSet<_> =
                     times.map(|it| it.clamp(first, last)).chain([first, last]).collect();
                 let left = |now| item.as_ref().and_then(|it| it.at(now)).map(Rc::new);
-                sights
-                    .extend(times.into_iter().map(|now| (left(now), WallTime(now.unsigned_abs()))));
+                sights.extend(times.into_iter().map(|now| (left(now), now.unsigned_abs())));
             }
         }
-        sights
+        // A replica that is not filled still refuses wrong arguments.
+        if sights.is_empty() && reply[0] == b'-' { vec![(None, 1)] } else { sights }
     }
 
     /// Judges a backup after its last page.
@@ -245,11 +234,12 @@ impl<'a> Past<'a> {
 }
 
 /// Whether a reply follows from the keys, and not from a fault or from the kind of the keyspace.
-fn is_of_keys(reply: &Value<'_>) -> bool {
-    let Value::Error(text) = reply else { return true };
-    let text = String::from_utf8_lossy(text);
-    let is_refusal = text.starts_with("ERR node ") || text.contains("in an eventual keyspace");
-    text.starts_with("WRONGTYPE") || text.starts_with("ERR") && !is_refusal
+fn is_of_keys(reply: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(reply);
+    let is_refusal = text.starts_with("-ERR node ") || text.contains("in an eventual keyspace");
+    !text.starts_with('-')
+        || text.starts_with("-WRONGTYPE")
+        || text.starts_with("-ERR") && !is_refusal
 }
 
 fn show_name(place: &Place) -> String {

@@ -162,7 +162,7 @@ impl EventualCheckers {
         after: Option<&Shown>,
     ) {
         let before = before.and_then(|shown| shown.at(now));
-        let command = self.commands.get_mut(id);
+        let command = &mut self.commands.all[id.0];
         let states = (before.as_ref(), after);
         command.right = as_in_redis::check_command(&command.line, now, states, &mut self.found);
     }

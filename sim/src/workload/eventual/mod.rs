@@ -78,7 +78,8 @@ impl Workload for Eventual {
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         let Some(workload) = clients.options.workload.eventual else { return };
         let chance = &mut clients.machines.chances.eventual;
-        self.generator = clients.options.workload.goes_on.then(|| Generator::of_eventual(chance));
+        let generator = || Generator::of_eventual(chance, clients.options.may_have_level_16());
+        self.generator = clients.options.workload.goes_on.then(generator);
         let working = (0..workload.clients).map(|at| (Task::Works, KEYSPACES[at / 2 % 2]));
         let changing = workload.changes_kind.then_some((Task::ChangesKind, CHANGING));
         for (task, keyspace) in working.chain(changing).chain([(Task::Probes, KEYSPACES[0])]) {

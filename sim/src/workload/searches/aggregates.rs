@@ -7,7 +7,6 @@ use driftless_core::rng::Chance;
 
 use super::queries::{NAMES, filter};
 use super::{About, blob, pick, vector, words};
-use crate::connections::Clients;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
@@ -23,9 +22,6 @@ const REDUCERS: [&str; 7] = [
 ];
 const LIMITS: [&str; 5] = ["LIMIT 0 100", "LIMIT 0 100", "LIMIT 0 2", "LIMIT 1 3", "LIMIT 0 0"];
 
-/// The default of MAXIDLE, in milliseconds.
-const IDLE_MS: u64 = 300_000;
-
 /// The cursor that each client has been given last. A client that misses a reply reads no further,
 /// because that page is lost.
 #[derive(Debug, Default)]
@@ -33,6 +29,7 @@ pub(super) struct Aggregates {
     open: BTreeMap<usize, Cursor>,
     /// The last one that was read to its end, deleted or refused. Any client may try it again.
     ended: Option<Cursor>,
+    pub(super) goes_on: bool,
 }
 
 /// A cursor as a command on it has found it.
@@ -43,8 +40,8 @@ pub(super) struct Cursor {
     id: i64,
     rows: usize,
     idle_ms: u64,
-    /// When its last command was sent, and when that was answered.
-    sent: Visit,
+    /// The monotonic time at which its last command was sent, and where that was answered.
+    sent: u64,
     answered: Visit,
     /// The earliest time at which it may end by itself.
     lasts_until: u64,
@@ -54,18 +51,8 @@ pub(super) struct Cursor {
 /// A run of a node, and the time of its monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Visit {
-    run: (usize, u32),
-    mono: u64,
-    goes_on: bool,
-}
-
-impl Visit {
-    pub(super) fn of(client: usize, clients: &Clients<'_>) -> Self {
-        let state = &clients.connections[client];
-        let mono = clients.machines.nodes[state.node].clock.read(clients.machines.now).mono.0;
-        let goes_on = clients.options.workload.goes_on;
-        Self { run: (state.node, state.boot), mono, goes_on }
-    }
+    pub(super) run: (usize, u32),
+    pub(super) mono: u64,
 }
 
 impl Aggregates {
@@ -76,15 +63,15 @@ impl Aggregates {
         index: usize,
         chance: &mut Chance,
     ) -> Option<(About, Command)> {
-        let again = || self.ended.filter(|_| now.goes_on && chance.chance(1, 12));
+        let again = || self.ended.filter(|_| self.goes_on && chance.chance(1, 12));
         if let Some(mut cursor) = self.open.remove(&client).or_else(again) {
             let Cursor { index, id, idle_ms, sent, answered, .. } = cursor;
-            cursor.is_gone |= now.run != sent.run || now.mono > answered.mono + idle_ms * MS;
-            cursor.lasts_until = sent.mono + idle_ms * MS;
-            cursor.sent = now;
+            cursor.is_gone |= now.run != answered.run || now.mono > answered.mono + idle_ms * MS;
+            cursor.lasts_until = sent + idle_ms * MS;
+            cursor.sent = now.mono;
             let action = if chance.chance(1, 12) { "DEL" } else { "READ" };
             let mut line = format!("FT.CURSOR {action} {} {id}", NAMES[index]);
-            if action == "READ" && now.goes_on && chance.chance(1, 4) {
+            if action == "READ" && self.goes_on && chance.chance(1, 4) {
                 cursor.rows = 1 + chance.index(3);
                 line = format!("{line} COUNT {}", cursor.rows);
             }
@@ -93,7 +80,7 @@ impl Aggregates {
         let index = if chance.chance(1, 4) { NAMES.len() - 1 } else { index };
         let command = match chance.index(20) {
             0 => words(&format!("FT.TAGVALS {} t", NAMES[index])),
-            1..6 => aggregate(NAMES[index], now.goes_on, chance),
+            1..6 => aggregate(NAMES[index], self.goes_on, chance),
             _ => return None,
         };
         let option = |name: &str| {
@@ -104,8 +91,8 @@ impl Aggregates {
             index,
             id: 0,
             rows: option("COUNT").unwrap_or(0) as usize,
-            idle_ms: option("MAXIDLE").unwrap_or(IDLE_MS),
-            sent: now,
+            idle_ms: option("MAXIDLE").unwrap_or(300_000),
+            sent: now.mono,
             answered: now,
             lasts_until: u64::MAX,
             is_gone: false,
@@ -131,8 +118,7 @@ impl Aggregates {
             && let Some(Value::Array(page)) = parts.next()
             && let Some(Value::Integer(id)) = parts.next()
         {
-            let rows = page.len() - 1;
-            if rows > cursor.rows || id != 0 && rows < cursor.rows {
+            if page.len() - 1 > cursor.rows || id != 0 && page.len() - 1 < cursor.rows {
                 return Err("a page has another number of rows than COUNT");
             }
             if id != 0 {

@@ -48,6 +48,7 @@ impl Workload for Searches {
         if !clients.options.workload.search {
             return;
         }
+        self.aggregates.goes_on = clients.options.workload.goes_on;
         for tasks in [0; CLIENTS].into_iter().chain([role::RESTRICTED]) {
             let client = clients.add_client();
             clients.connections.start_listening(client);
@@ -82,7 +83,7 @@ impl Workload for Searches {
 
     fn replied(&mut self, client: usize, about: About, reply: &[u8], clients: &mut Clients<'_>) {
         let About(index, cursor) = about;
-        let visit = (client, Visit::of(client, clients));
+        let visit = (client, visit_of(client, clients));
         if let Some(Err(what)) = cursor.map(|it| self.aggregates.replied(visit, it, reply)) {
             clients.report_violation(searches::NAME, what.into());
         }
@@ -115,7 +116,7 @@ impl Searches {
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let writer = Writer::new(clients.options);
         let is_upgraded = is_upgraded(client, clients);
-        let visit = (client, Visit::of(client, clients));
+        let visit = (client, visit_of(client, clients));
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
         if is_upgraded && chance.chance(1, 8) {
@@ -164,6 +165,12 @@ impl Searches {
 fn is_upgraded(client: usize, clients: &Clients<'_>) -> bool {
     let mut engines = clients.machines.engines_at(clients.connections[client].node);
     engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8)
+}
+
+fn visit_of(client: usize, clients: &Clients<'_>) -> Visit {
+    let state = &clients.connections[client];
+    let mono = clients.machines.nodes[state.node].clock.read(clients.machines.now).mono.0;
+    Visit { run: (state.node, state.boot), mono }
 }
 
 fn words(line: &str) -> Command {

@@ -18,28 +18,10 @@ const NUMBERS: [&str; 8] = ["0", "1", "1", "2", "2", "3", "-1", "2.5"];
 
 /// They shorten and grow the fields of a document, and take it across the size at which the core
 /// indexes its text. `PAD` stands for an object of about that size.
-const EDITS: [&str; 20] = [
-    "MERGE $ PAD",
-    "MERGE $ PAD",
-    "MERGE $ PAD",
-    "MERGE $ PAD",
-    "DEL $.pad",
-    "ARRTRIM $.pad 2 -2",
-    "ARRPOP $.pad 0",
-    "DEL $.pad[?(@.n==1)]",
-    "NUMINCRBY $..n 1",
-    "NUMMULTBY $.n 2",
-    r#"STRAPPEND $.w ",red""#,
-    r#"ARRAPPEND $.t "y""#,
-    r#"ARRINSERT $.g 0 "3,2""#,
-    "ARRPOP $.*",
-    "ARRTRIM $.t 1 1",
-    "DEL $.t[0]",
-    "SET $.v[1] 3",
-    r#"SET $.t ["z","y"]"#,
-    r#"MERGE $ {"n":null,"w":"reed"}"#,
-    "CLEAR $['t','n']",
-];
+const EDITS: &str = r#"MERGE $ PAD;MERGE $ PAD;MERGE $ PAD;MERGE $ PAD;DEL $.pad;ARRTRIM $.pad 2 -2;
+    ARRPOP $.pad 0;DEL $.pad[?(@.n==1)];NUMINCRBY $..n 1;NUMMULTBY $.n 2;STRAPPEND $.w ",red";
+    ARRAPPEND $.t "y";ARRINSERT $.g 0 "3,2";ARRPOP $.*;ARRTRIM $.t 1 1;DEL $.t[0];SET $.v[1] 3;
+    SET $.t ["z","y"];MERGE $ {"t":null,"w":"reed"};CLEAR $['t','n']"#;
 
 /// What the writes of a run may do.
 #[derive(Clone, Copy, Debug)]
@@ -97,7 +79,8 @@ impl Writer {
         let field = pick(chance, &["t", "n", "w", "v"]);
         let ttl = pick(chance, &["1", "20", "100", "400", "3000"]);
         if self.edits && chance.chance(1, 3) {
-            let (name, arguments) = pick(chance, &EDITS).split_once(' ').expect("it has a path");
+            let edit = pick(chance, &EDITS.split(';').collect::<Vec<_>>()).trim_start();
+            let (name, arguments) = edit.split_once(' ').expect("it has a path");
             let large = format!(r#"{{"pad":[{}]}}"#, ballast(chance));
             return words(&format!("JSON.{name} {tree} {}", arguments.replace("PAD", &large)));
         }

@@ -151,10 +151,8 @@ impl State {
 /// a run are too small to reach a budget.
 fn claim(request: &Request, answer: &Answer, before: &Database) -> usize {
     let item = || before.get(&(request.keyspace, request.words[1].clone()));
-    let length = || match item().map(|it| &it.value) {
-        Some(Value::String(bytes)) => bytes.len(),
-        _ => 0,
-    };
+    let bytes = |value: &Value| if let Value::String(bytes) = value { bytes.len() } else { 0 };
+    let length = || item().map_or(0, |it| bytes(&it.value));
     match (request.spec.name, answer) {
         ("getdel" | "getex" | "getset" | "set", Answer::Bulk(old)) => old.len(),
         ("copy", Answer::Integer(1)) => length(),

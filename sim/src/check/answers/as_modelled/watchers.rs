@@ -1,12 +1,14 @@
 //! Compares the changes that a replica keeps for watchers with the effects of a write in the model.
 //!
-//! A watcher sees a key only as some whole command has left it, and it sees the last change of each.
+//! A watcher sees a key only as a whole command has left it, and it sees each key's last change.
 //! `WatchGuarantees` checks that the replies to CHANGES are those of the replicas.
 
-use driftless_core::store::{Change, ChangeKind, Store, Version};
+use driftless_core::store::ChangeKind::{Cleared, Edited, Expired, Expiry, Removed, Set};
+use driftless_core::store::{Change, Store, Version};
 
 use super::log::{Cause, Log};
-use super::observers::{differences, show_key, show_value};
+use super::observers::{differences, key_at, show_key, show_value};
+use super::state::Effect;
 use super::stored::is_followed;
 use crate::check::model::database::indexes::is_definition;
 use crate::check::model::database::{Database, Place, Value};
@@ -19,31 +21,36 @@ pub(super) fn check(log: &Log, step: usize, version: u64, store: &Store) -> Resu
     let (Some(later), Some(Cause::Writes(effects))) = (later, log.causes.get(&step)) else {
         return Ok(());
     };
+    let Some((first, last)) = effects.first().zip(effects.last()) else { return Ok(()) };
     let changes: Vec<_> = later.take_while(|it| it.version.0 == version).collect();
     let wrong = |what: String| {
         let commands: Vec<_> = effects.iter().map(|it| it.request.to_string()).collect();
         Err(format!("watchers see {what}; the write is `{}`", commands.join("; ")))
     };
-    for change in changes.iter().filter(|it| is_followed(&place_of(it))) {
+    // The piece of a transaction across partitions may work on copies of other keys.
+    let is_own = |place: &Place| {
+        let home = log.partitioning.map(|all| all.home_of(key_at(place)));
+        is_followed(place) && !is_definition(place) && home == Some(log.id)
+    };
+    for change in changes.iter().filter(|it| it.kind != Cleared && is_own(&place_of(it))) {
         // A write first removes what has expired, so its keys may show as it has found them.
-        let is_overdue = change.kind != ChangeKind::Set && change.kind != ChangeKind::Expiry;
-        let found = effects.iter().map(|it| &it.before).filter(|_| is_overdue);
-        let mut states = effects.iter().map(|it| &it.after).chain(found);
-        if !effects.is_empty() && !states.any(|state| shows(change, state)) {
+        let is_overdue = !matches!(change.kind, Set | Expiry);
+        let explains = |it: &Effect| {
+            let times = it.request.keys().iter().filter(|it| *it == change.key.name).count();
+            // HSETEX sets its fields even if their deadline has passed, and then deletes them.
+            let name = it.request.spec.name;
+            let is_twice = name.contains("mset") && times > 1 || name == "hsetex" && is_overdue;
+            shows(change, &it.after) || is_overdue && shows(change, &it.before) || is_twice
+        };
+        if !effects.iter().any(explains) {
             return wrong(format!("{}, which no command has left", show(change)));
         }
     }
-    let Some((first, last)) = effects.first().zip(effects.last()) else { return Ok(()) };
-    for place in differences(&first.before, &last.after).filter(|it| !is_definition(it)) {
-        let concerns = |it: &&Change<'_>| {
-            it.key.keyspace.0 == place.0
-                && (it.kind == ChangeKind::Cleared || it.key.name == place.1)
-        };
-        let is_shown = changes.iter().rfind(concerns).is_some_and(|it| match it.kind {
-            ChangeKind::Cleared => last.after.get(place).is_none(),
-            _ => shows(it, &last.after),
-        });
-        if is_followed(place) && !is_shown {
+    for place in differences(&first.before, &last.after).filter(|it| is_own(it)) {
+        let mut own = changes.iter().filter(|it| it.key.keyspace.0 == place.0);
+        let latest = own.rfind(|it| it.kind == Cleared || it.key.name == place.1);
+        let is_gone = last.after.get(place).is_none();
+        if !latest.is_some_and(|it| it.kind == Cleared && is_gone || shows(it, &last.after)) {
             let value = show_value(&last.after, place);
             return wrong(format!("no last change of {} to `{value}`", show_key(place)));
         }
@@ -58,16 +65,13 @@ fn place_of(change: &Change<'_>) -> Place {
 /// Whether a change describes its key in a state. A long value may be left out.
 fn shows(change: &Change<'_>, state: &Database) -> bool {
     let Some(item) = state.get(&place_of(change)) else {
-        return matches!(
-            change.kind,
-            ChangeKind::Removed | ChangeKind::Expired | ChangeKind::Cleared
-        );
+        return matches!(change.kind, Removed | Expired);
     };
     let has = |right: &[u8]| change.value.is_none_or(|it| it.to_vec() == right);
     let has_value = match (change.kind, &item.value) {
-        (ChangeKind::Set, Value::String(right)) => has(right),
-        (ChangeKind::Edited, value) => has(value.type_name().as_bytes()),
-        (kind, _) => kind == ChangeKind::Expiry,
+        (Set, Value::String(right)) => has(right),
+        (Edited, value) => has(value.type_name().as_bytes()),
+        (kind, _) => kind == Expiry,
     };
     has_value && change.expires_at.map(|at| at.0.cast_signed()) == item.deadline
 }

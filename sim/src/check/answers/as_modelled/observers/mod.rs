@@ -63,7 +63,7 @@ impl Observed {
     }
 }
 
-fn key_at(place: &Place) -> Key<'_> {
+pub(super) fn key_at(place: &Place) -> Key<'_> {
     Key { keyspace: Keyspace(place.0), name: &place.1 }
 }
 
