@@ -246,6 +246,7 @@ pub(super) fn run(
                 Answer::Error(text) if !text.contains("no such key") && text.starts_with("ERR") => {
                     Answer::Error(text)
                 }
+                of_operand @ Answer::Error("WRONGTYPE") => of_operand,
                 _ => Answer::Error("the partition of a key is not locked"),
             };
         };
