@@ -31,6 +31,12 @@ const LOOKALIKES: [&str; 14] = [
     "184467440737095516150",
 ];
 
+/// The elements of a JSON array of about 4 KB. From that size on, the core indexes a document.
+pub(crate) fn ballast(chance: &mut Chance) -> String {
+    let element = |at| format!(r#"{{"n":{},"s":"{}"}}"#, at % 4, "ab".repeat(90));
+    (0..chance.between(18, 26)).map(element).collect::<Vec<_>>().join(",")
+}
+
 /// What answers have told the generator.
 #[derive(Debug, Default)]
 pub(super) struct Heard {
@@ -154,12 +160,8 @@ impl<'a> Words<'a> {
                 let count = if self.chance.chance(1, 30) { 2_500 } else { 30 };
                 out.extend((0..count).map(|number| number.to_string().into()));
             }
-            Part::Name(name)
-                if self.generator.has_documents()
-                    && let Some(rule) = GRAMMAR.rules.get(&*format!("{name}_of_documents"))
-                    && self.chance.chance(1, 3) =>
-            {
-                self.expand(rule, group, out);
+            Part::Name(name) if let Some(rule) = self.variant(name) => {
+                self.expand(rule, group, out)
             }
             Part::Name(name) => match GRAMMAR.rules.get(name) {
                 Some(rule) => self.expand(rule, group, out),
@@ -194,6 +196,15 @@ impl<'a> Words<'a> {
         }
     }
 
+    /// Now and then, the rule that takes the place of a name in this run.
+    fn variant(&mut self, name: &str) -> Option<&'static Part> {
+        let run = self.generator;
+        let all = [(run.has_documents(), "of_documents", 3), (run.goes_on, "going_on", 8)];
+        all.into_iter().filter(|it| it.0).find_map(|(_, end, odds)| {
+            GRAMMAR.rules.get(&*format!("{name}_{end}")).filter(|_| self.chance.chance(1, odds))
+        })
+    }
+
     /// A word that the grammar names, but has no rule for.
     fn word(&mut self, name: &str, group: &str) -> Bytes {
         let chance = &mut *self.chance;
@@ -214,6 +225,7 @@ impl<'a> Words<'a> {
                 .map(|_| pick(chance, b"abc\0\xFF"))
                 .collect(),
             "prose" => "ab".repeat(pick(chance, &[10, 40, 600])).into(),
+            "ballast" => ballast(chance).into(),
             "apostrophe" => "'".into(),
             "tower" => ["[", "]"].map(|it| it.repeat(127)).concat().into(),
             "document_payload" => payload::encode(&Value::document(self.rule("whole").concat())),
