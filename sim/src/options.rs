@@ -314,6 +314,10 @@ pub struct FaultSettings {
     pub longest: Time,
     /// Probability, in percent, that an event triggers its fault.
     pub trigger: u64,
+    /// Whether any fault may hit any window and any other fault, at several nodes at once.
+    pub relentless: bool,
+    /// The duration of one fault that outlasts all others; 0 if there is none.
+    pub outage: Time,
 }
 
 /// How long each phase of a run takes.
@@ -500,6 +504,7 @@ impl Workload {
 impl FaultSettings {
     /// No faults.
     pub(crate) fn none() -> Self {
-        Self { weights: [0; FAULTS], gap: 0, longest: SECOND, trigger: 0 }
+        let weights = [0; FAULTS];
+        Self { weights, gap: 0, longest: SECOND, trigger: 0, relentless: false, outage: 0 }
     }
 }

@@ -139,6 +139,10 @@ crate::tally::counted! {
         DeletesFreedFullDisk,
         /// Most nodes have run on empty disks, and their real disks serve again.
         MostVolumesWereLate,
+        /// A late volume returns amid faults, after its substitute has been repaired.
+        OldDiskAmidFaults,
+        /// Unfair faults have left a cluster unable to settle.
+        StuckForGood,
         /// An invalidation reaches a connection at another node.
         RedirectedAcrossNodes,
         /// Such a connection is closed while it is owed an invalidation.

@@ -507,6 +507,16 @@ impl Checkers {
         self.heal = Some(Heal::new(at, core, silent, &self.cluster));
     }
 
+    /// When the faults have ended.
+    pub(crate) fn healed_at(&self) -> Option<Moment> {
+        self.heal.as_ref().map(|heal| heal.at)
+    }
+
+    /// Unfair faults keep the cluster from settling, so its replicas need not become equal.
+    pub(crate) fn gives_up(&mut self) {
+        self.heal = None;
+    }
+
     /// All nodes run, and datagrams reach all of them, at least through others.
     pub(crate) fn all_is_well(&mut self) {
         self.false_suspicion.all_is_well();

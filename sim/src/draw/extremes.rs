@@ -46,10 +46,11 @@ const EXTREMES: &[fn(&mut Options)] = &[
     |it| it.engines = if it.nodes <= 3 { 3 } else { it.engines },
 ];
 
-/// Half of the seeds get about three extremes. Large values have limits of their own, and a calm
-/// cluster must give no errors.
+/// Half of the seeds get about three extremes. Large values need limits of their own to meet the
+/// bounds, and a calm cluster must give no errors.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    if chance.chance(1, 2) && options.workload.large_bytes == 0 && !options.is_calm() {
+    let may = options.workload.large_bytes == 0 || options.unfair;
+    if chance.chance(1, 2) && may && !options.is_calm() {
         for set in EXTREMES.iter().filter(|_| chance.chance(1, 6)) {
             set(options);
         }

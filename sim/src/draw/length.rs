@@ -1,4 +1,5 @@
-//! Shortens costly seeds. A few busy clusters would otherwise take the CPU time of many others.
+//! Draws how long faults go on. It shortens costly seeds, because a few busy clusters would
+//! otherwise take the CPU time of many others.
 
 use driftless_core::rng::Chance;
 
@@ -23,6 +24,19 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let reshards = options.elastic.reshards;
     if options.limits.chunk_bytes <= 64 || (reshards && options.workload.large_bytes > 0) {
         options.phases.settle *= 4;
+    }
+}
+
+/// One seed of eight gets a fault that outlasts the timeouts of commands, gossip and backups.
+/// Clients rest for most of it, so it costs little.
+pub(super) fn add_outage(chance: &mut Chance, options: &mut Options) {
+    if !options.is_calm() && chance.chance(1, 8) {
+        let outage = super::pick(chance, &[6, 6, 12, 12, 20, 45]) * SECOND;
+        options.faults.outage = outage;
+        options.phases.faults += outage;
+        if options.elastic.gap > 0 {
+            options.elastic.gap = options.elastic.gap.max(outage / 20);
+        }
     }
 }
 

@@ -92,16 +92,25 @@ pub fn draw(seed: u64) -> Options {
         accepts_loss: nodes > 1 && Chance::new(root, stream::ACCEPTED_LOSS).chance(1, 12),
         ..options.phases
     };
+    draw_harshness(&mut Chance::new(root, stream::HARSHNESS), &mut options);
     draw_features(root, &mut options);
     hit_founding(&mut options);
     length::draw(&mut Chance::new(root, stream::LENGTH), &mut options);
+    length::add_outage(&mut Chance::new(root, stream::OUTAGE), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
 
+/// One seed of five is unfair. Those, and as many others, are relentless.
+fn draw_harshness(chance: &mut Chance, options: &mut Options) {
+    let level = chance.up_to(4);
+    options.unfair = level == 0;
+    options.faults.relentless = level <= 1;
+}
+
 /// Lets faults begin before the ring is founded. An older founder that misses that is locked out.
 fn hit_founding(options: &mut Options) {
-    let may = !options.is_calm() && !options.older_node;
+    let may = !options.is_calm() && (!options.older_node || options.unfair);
     if may && options.seed.is_multiple_of(5) {
         options.phases.warm_up = 100 * MS;
     }
@@ -207,12 +216,13 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         options.network = quiet.network;
         options.disk.hiccups = 0;
         options.faults = quiet.faults;
+        options.unfair = false;
         options.phases = quiet.phases;
         options.timing.patience = quiet.timing.patience;
         options.workload.notices = !options.workload.mixed_commands;
     }
     // In a large cluster, the only possible relay may be no neighbour.
-    if chance.chance(1, 3) && !options.phases.broken_links {
+    if chance.chance(1, 3) && (!options.phases.broken_links || options.unfair) {
         options.limits.mesh_nodes = pick(chance, &[1, 3]);
     }
     options.elastic = elastic;
@@ -242,7 +252,7 @@ fn draw_ack(chance: &mut Chance, options: &mut Options) {
     }
     if chance.chance(1, 10) {
         options.workload.ack = Ack::Local;
-    } else if all_return && chance.chance(1, 8) {
+    } else if (all_return || options.unfair) && chance.chance(1, 8) {
         options.workload.ack = Ack::All;
     }
 }
@@ -499,6 +509,7 @@ fn draw_extras(chance: &mut Chance, options: &mut Options) {
         options.workload.value_bytes = 300;
     }
     options.workload.transactions = pick(chance, &[0, 0, 10, 40]);
+    options.phases.lost_nodes |= options.unfair && chance.chance(1, 6);
 }
 
 /// Recovering a disk costs as much as many turns. So a few seeds do it often, and most do it

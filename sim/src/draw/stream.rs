@@ -132,6 +132,10 @@ pub(crate) const LATE_VOLUMES: u64 = 937;
 pub(crate) const DOCUMENTS: u64 = 1_090;
 /// Whether clients search, and whether nodes keep their names in order.
 pub(crate) const SEARCHES: u64 = 1_100;
+/// Whether faults are relentless or unfair.
+pub(crate) const HARSHNESS: u64 = 1_250;
+/// Whether one fault lasts very long.
+pub(crate) const OUTAGE: u64 = 1_251;
 /// What happens to the files of stopped nodes, from this number on by the moment.
 pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.

@@ -11,17 +11,13 @@ const USUAL_COMMAND_BYTES: usize = 1 << 20;
 
 /// Draws echoes, peers and the versions of nodes.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    let Options { phases, workload, .. } = &*options;
     let may_fail = options.nodes > 1 && !options.is_calm();
     // The pieces of large values need connections that keep their order.
-    let echoes = chance.chance(1, 3) && may_fail && workload.large_bytes == 0;
-    // A chain holds only if all its nodes and links return.
-    let all_heal = !phases.core_only && !phases.lost_nodes && !phases.broken_links;
-    let few_peers = chance.chance(2, 3) && all_heal;
+    let echoes = chance.chance(1, 3) && may_fail && options.workload.large_bytes == 0;
+    options.few_peers = chance.chance(2, 3);
     options.older_node = chance.chance(1, 7) && may_fail;
     options.first_level = (chance.chance(1, 8) && may_fail).then(|| chance.between(1, 15));
     options.echoes = echoes;
-    options.few_peers = few_peers;
 }
 
 /// Lowers some limits of one run of a node, and changes how it stores values and confirms reads.

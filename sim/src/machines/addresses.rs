@@ -8,8 +8,11 @@ use core::net::{Ipv4Addr, SocketAddr};
 use std::collections::BTreeMap;
 use std::mem;
 
-use driftless_core::cluster::Cluster;
+use driftless_core::Liveness;
+use driftless_core::cluster::{Cluster, GossipTiming, Member};
 
+use crate::machines::Machines;
+use crate::machines::tracing::id_of;
 use crate::network::{Links, MOST_NODES};
 use crate::options::Options;
 use crate::queue::{SECOND, Time};
@@ -45,6 +48,8 @@ struct Host {
     has_changed: bool,
     /// The nodes that its settings name.
     peers: Vec<usize>,
+    /// Whether their names do not resolve for its present process.
+    is_orphan: bool,
     /// The results of its last lookup of their names.
     resolved: BTreeMap<usize, Address>,
     lookup_at: Time,
@@ -86,13 +91,23 @@ impl AddressBook {
     }
 
     /// A process starts, and knows no address. Returns its own, if that is new.
-    pub(crate) fn start(&mut self, node: usize) -> Option<SocketAddr> {
+    pub(crate) fn start(&mut self, node: usize, is_orphan: bool) -> Option<SocketAddr> {
         let host = &mut self.hosts[node];
+        host.is_orphan = is_orphan;
         (host.resolved, host.lookup_at, host.learned) = Default::default();
         let changed = mem::take(&mut host.will_change).then(|| self.change(node));
         self.hosts[node].announced = self.of(node);
         self.disconnect(node);
         changed.map(Address::socket)
+    }
+
+    /// An operator gives each node the names of all others.
+    pub(crate) fn name_all_peers(&mut self) {
+        let nodes = self.hosts.len();
+        for (node, host) in self.hosts.iter_mut().enumerate() {
+            host.peers = (0..nodes).filter(|other| *other != node).collect();
+            host.is_orphan = false;
+        }
     }
 
     /// Gives a node another address at once, and returns that. Its process notices it later.
@@ -127,8 +142,7 @@ impl AddressBook {
         if now < self.hosts[node].lookup_at {
             return Vec::new();
         }
-        let mut found: Vec<_> =
-            self.hosts[node].peers.iter().map(|it| (*it, self.of(*it))).collect();
+        let mut found: Vec<_> = self.hosts[node].named().map(|it| (it, self.of(it))).collect();
         let host = &mut self.hosts[node];
         host.lookup_at = now + LOOKUP_EVERY;
         found.retain(|&(peer, address)| host.resolved.insert(peer, address) != Some(address));
@@ -184,6 +198,44 @@ impl AddressBook {
         self.released.push((mem::replace(&mut host.address, address), node));
         host.has_changed = true;
         address
+    }
+}
+
+impl Host {
+    /// The peers whose names resolve.
+    fn named(&self) -> impl Iterator<Item = usize> {
+        self.peers.iter().copied().filter(|_| !self.is_orphan)
+    }
+}
+
+impl Machines {
+    /// Gossip has to merge the healed core wherever one node has the address of another, be it that
+    /// of a dead member. Only if that leaves islands does an operator help.
+    pub(crate) fn join_islands(&mut self, options: &Options) {
+        let book = &self.address_book;
+        // A dead member may be forgotten at any moment.
+        let remembers = options.gossip.forget_after == GossipTiming::default().forget_after;
+        let knows = |node: usize, other: usize| {
+            let is_other = |it: &Member| {
+                (it.node, it.address) == (id_of(other), book.of(other).socket())
+                    && it.liveness != Liveness::Left
+            };
+            let gossip = self.nodes[node].gossip.machine.as_ref();
+            let has_address = remembers
+                && !book.hosts[other].will_change
+                && gossip.is_some_and(|it| it.members().any(is_other));
+            let is_cut = self.network.cut.has(node, other) || self.network.cut.has(other, node);
+            !is_cut && (has_address || book.hosts[node].named().any(|it| it == other))
+        };
+        let mut island: Vec<_> = self.core().take(1).collect();
+        while let Some(next) = self.core().find(|node| {
+            !island.contains(node) && island.iter().any(|it| knows(*it, *node) || knows(*node, *it))
+        }) {
+            island.push(next);
+        }
+        if island.len() < self.core().count() {
+            self.address_book.name_all_peers();
+        }
     }
 }
 

@@ -70,22 +70,31 @@ impl Machines {
         (probes + suspicion) * timing.probe_every.0
     }
 
-    pub(crate) fn unsettled_partition(
-        &self,
-        partition: PartitionId,
-        checkers: &Checkers,
-    ) -> Option<String> {
+    /// Why a consensus partition has not converged in the healed core.
+    pub(crate) fn unsettled_consensus(&self, checkers: &Checkers) -> Option<String> {
+        self.all_partitions().find_map(|partition| self.unsettled_partition(partition, checkers))
+    }
+
+    /// Whether a partition could have a leader in the healed core, and has none.
+    pub(crate) fn lacks_leader(&self, partition: PartitionId) -> bool {
+        !self.awaits_node(partition) && self.core_leader(partition).is_none()
+    }
+
+    /// Whether a partition is new, and so needs all its nodes, but one stays broken.
+    fn awaits_node(&self, partition: PartitionId) -> bool {
+        let row = self.rings.newest().row(partition);
+        let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
+        !self.partitioning().has(partition) && row.is_new() && row.target.iter().any(broken)
+    }
+
+    fn unsettled_partition(&self, partition: PartitionId, checkers: &Checkers) -> Option<String> {
         let thread = self.engine_of(partition);
         let view = |node: usize| self.nodes[node].threads[thread].engine.as_ref()?.view(partition);
         let name = partition.0;
         let row = self.rings.newest().row(partition);
-        let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
-        if !self.partitioning().has(partition) && row.is_new() && row.target.iter().any(broken) {
-            // A new partition needs all its nodes.
-            return None;
-        }
-        let Some(leader) = self.core_leader(partition) else {
-            return Some(format!("partition {name} has no leader"));
+        let Some(leader) = self.core_leader(partition).filter(|_| !self.awaits_node(partition))
+        else {
+            return self.lacks_leader(partition).then(|| format!("partition {name} has no leader"));
         };
         let Some(best) = view(leader) else { return Some(format!("partition {name} is gone")) };
         if best.commit != best.last || best.applied != best.commit {

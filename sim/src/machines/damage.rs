@@ -87,6 +87,17 @@ impl Machines {
             && !self.all_partitions().any(|id| has_overruled_voter(id, checkers))
     }
 
+    /// Whether each partition of each ring has an intact voter besides this node. Empty nodes begin
+    /// with the first ring, and voters that are all empty would found their partition again.
+    pub(crate) fn has_other_copies(&self, node: usize) -> bool {
+        let is_intact = |voter: &NodeId| {
+            let other = voter.0 as usize - 1;
+            other != node && !self.nodes[other].damaged
+        };
+        let mut rows = self.rings.all().flat_map(|ring| ring.rows());
+        rows.all(|(_, row)| row.voters().is_empty() || row.voters().iter().any(is_intact))
+    }
+
     /// Whether each overruled voter in the core has a candidate there that it can vote for.
     pub(crate) fn has_core_candidate(&self, id: PartitionId, checkers: &Checkers) -> bool {
         let Some(partition) = checkers.cluster().partition(id) else { return true };

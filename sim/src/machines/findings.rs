@@ -3,6 +3,8 @@
 use crate::check::bounds::is_bound;
 use crate::check::eventual::EventualCheckers;
 use crate::check::history_kept::{self, HistoryKept};
+use crate::check::liveness::LIVENESS;
+use crate::check::rings::AT_REST;
 use crate::check::{Moment, Violation};
 use crate::machines::Context;
 
@@ -21,12 +23,15 @@ pub(crate) struct Findings {
     pub(crate) allows_forks: bool,
     /// Whether faults are unfair, so that only safety has to hold.
     pub(crate) skips_bounds: bool,
+    /// Whether such faults have kept the cluster from settling.
+    pub(crate) is_stuck: bool,
 }
 
 impl Findings {
     /// Keeps the first violation.
     pub(crate) fn report(&mut self, violation: Violation) {
         if self.skips_bounds && is_bound(violation.checker) {
+            self.is_stuck |= [LIVENESS, AT_REST].contains(&violation.checker);
             return;
         }
         if !self.allows_forks || [history_kept::NAME, "Recovery"].contains(&violation.checker) {

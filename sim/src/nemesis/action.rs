@@ -84,6 +84,8 @@ pub(crate) enum NodeFault {
     ForeignDatagram,
     /// It loses power and returns with damage, if all nodes hold good copies.
     Damage(Damage, Time),
+    /// It restarts on an empty disk, on the same condition. Later it returns to its real one.
+    LateVolume(Time),
     CopyDisk,
     StallDisk(Time),
     SlowDisk(Time),
@@ -135,6 +137,7 @@ impl Action {
                 | Of::Suspend(span)
                 | Of::SlowCpu(_, span)
                 | Of::Damage(_, span)
+                | Of::LateVolume(span)
                 | Of::StallDisk(span)
                 | Of::SlowDisk(span)
                 | Of::SlowSyncs(_, span)
@@ -196,6 +199,7 @@ impl NodeFault {
             Self::CorruptMemory => format!("corrupt-memory {node}"),
             Self::ForeignDatagram => format!("foreign-datagram {node}"),
             Self::Damage(how, span) => format!("disk {node} {} {}", how.name(), For(span)),
+            Self::LateVolume(span) => format!("disk {node} late {}", For(span)),
             Self::CopyDisk => format!("disk {node} copy"),
             Self::StallDisk(span) => format!("disk {node} stall {}", Span(span).show()),
             Self::SlowDisk(span) => format!("disk {node} slow {}", For(span)),

@@ -185,10 +185,13 @@ impl Nemesis {
         // Either before the next event, or a few messages later.
         let is_prompt = chance.chance(if is_hit { 3 } else { 2 }, 4);
         let pause = if is_prompt { 1 } else { chance.up_to(5 * MS) };
+        let is_wild = is_hit && options.faults.relentless && chance.chance(1, 3);
         if is_hit {
             self.schedule(1, FaultStep::Rush(opening), context);
         }
-        if let Some((fault, blow)) = blow {
+        if is_wild {
+            self.schedule(pause, FaultStep::AnyFault(opening), context);
+        } else if let Some((fault, blow)) = blow {
             self.trigger(fault, pause, FaultStep::Strike(opening, blow), context);
         }
     }

@@ -19,7 +19,7 @@ impl Draw<'_> {
         }
     }
 
-    /// A minority of the nodes loses power and never returns.
+    /// Some nodes lose power and never return. They are a minority, unless faults are unfair.
     pub(super) fn lose_nodes(&mut self) {
         if self.target.machines().now < self.target.machines().quiet_until
             || !self.target.may_damage()
@@ -29,7 +29,7 @@ impl Draw<'_> {
         let nodes = self.target.machines().nodes.len();
         let first = self.target.chances().extras.index(nodes);
         for node in (first..first + nodes).map(|node| node % nodes) {
-            if !self.target.can_do_without(node) {
+            if !self.target.options().unfair && !self.target.can_do_without(node) {
                 return;
             }
             self.hit(node, NodeFault::Lost);

@@ -16,9 +16,11 @@ mod lost_nodes;
 mod new_addresses;
 mod offline;
 pub(crate) mod operator;
+mod outage;
 mod planned;
 mod pressure;
 mod refusals;
+mod relentless;
 mod repairs;
 pub(crate) mod shortages;
 mod steps;
@@ -51,7 +53,7 @@ pub(crate) trait Target {
     /// The nemesis stays in its target, because an action may trigger further faults.
     fn parts(&mut self) -> (&mut Nemesis, Context<'_>);
     fn apply(&mut self, action: &Action);
-    /// Whether all nodes hold good copies.
+    /// Whether all nodes hold good copies, or faults are unfair.
     fn may_damage(&self) -> bool;
     /// Whether the other nodes are a majority of every partition, and have all of its keys.
     fn can_do_without(&mut self, node: usize) -> bool;
@@ -157,7 +159,7 @@ impl Nemesis {
 impl Draw<'_> {
     /// Records an action and applies it, unless it finds nothing to act on.
     fn emit(&mut self, action: Action) {
-        if self.is_in_vain(&action) {
+        if self.is_in_vain(&action) || self.is_too_polite(&action) {
             return;
         }
         let now = self.target.machines().now;
@@ -183,6 +185,7 @@ impl Draw<'_> {
     /// Emits an action on a node.
     fn hit(&mut self, node: usize, fault: NodeFault) {
         self.emit(Action::Node(node, fault));
+        self.repeat_elsewhere(node, fault);
     }
 
     /// The same after a pause.

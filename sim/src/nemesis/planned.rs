@@ -26,30 +26,38 @@ impl Draw<'_> {
             return;
         }
         let gap = self.target.options().faults.gap;
-        let weights = self.target.options().faults.weights;
-        let planned = |fault: &Fault| !fault.is_triggered();
-        let total: u64 =
-            Fault::ALL.iter().filter(|f| planned(f)).map(|&f| u64::from(weights[f as usize])).sum();
-        if total == 0 || gap == 0 {
+        if gap == 0 {
             return;
         }
         let pause = 1 + self.target.chances().plan.up_to(2 * gap);
+        let Some(fault) = self.any_planned_fault() else { return };
         self.target.context().machines.queue.push(now + pause, SimEvent::Fault);
-        let mut dice = self.target.chances().plan.up_to(total - 1);
-        let chosen = Fault::ALL.into_iter().filter(planned).find(|&fault| {
+        let node = self.target.context().machines.any_node();
+        let span = self.any_span();
+        self.inject(fault, node, span);
+    }
+
+    /// One of the planned faults of the seed, by their weights.
+    pub(super) fn any_planned_fault(&mut self) -> Option<Fault> {
+        let weights = self.target.options().faults.weights;
+        let planned = || Fault::ALL.into_iter().filter(|fault| !fault.is_triggered());
+        let total: u64 = planned().map(|fault| u64::from(weights[fault as usize])).sum();
+        let mut dice = self.target.chances().plan.up_to(total.checked_sub(1)?);
+        planned().find(|&fault| {
             let weight = u64::from(weights[fault as usize]);
             let hit = dice < weight;
             dice = dice.saturating_sub(weight);
             hit
-        });
-        let fault = chosen.expect("the dice are below the sum of the weights");
-        self.target.context().counts.faults += 1;
-        self.because_of(Some(fault), |it| it.inject(fault));
+        })
     }
 
-    fn inject(&mut self, fault: Fault) {
-        let node = self.target.context().machines.any_node();
-        let span = self.any_span();
+    /// Injects a planned fault. It hits this node, unless it aims at a leader.
+    pub(super) fn inject(&mut self, fault: Fault, node: usize, span: Time) {
+        self.target.context().counts.faults += 1;
+        self.because_of(Some(fault), |it| it.draw_actions(fault, node, span));
+    }
+
+    fn draw_actions(&mut self, fault: Fault, node: usize, span: Time) {
         match fault {
             Fault::PartitionHalves
             | Fault::PartitionRandom
@@ -202,6 +210,11 @@ impl Draw<'_> {
             Fault::Unreadable if self.target.chances().plan.chance(1, 2) => Damage::Unreadable,
             Fault::Unreadable => Damage::UnreadablePart,
             Fault::OldCopy => Damage::OldCopy,
+            _ if self.target.options().faults.relentless
+                && self.target.chances().plan.chance(2, 3) =>
+            {
+                return self.hit(node, NodeFault::LateVolume(span));
+            }
             _ => Damage::Wiped,
         };
         self.inject_damage(node, how, span.min(1_000 * MS));

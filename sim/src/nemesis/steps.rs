@@ -23,6 +23,10 @@ pub(crate) enum FaultStep {
     Rush(Opening),
     /// A blow hits a window.
     Strike(Opening, Blow),
+    /// Any fault of the seed hits a window.
+    AnyFault(Opening),
+    /// A fault begins that outlasts all others.
+    Outage,
     /// Messages of one kind are lost, for at least this long.
     Lose { kind: &'static str, least: Time },
     /// The current leader is killed, unless it is this node.
@@ -88,6 +92,8 @@ impl Draw<'_> {
             FaultStep::Emit(action) | FaultStep::Aside(action) => self.emit(action),
             FaultStep::Rush(opening) => self.rush(opening),
             FaultStep::Strike(opening, blow) => self.strike(opening, blow, span),
+            FaultStep::AnyFault(opening) => self.strike_with_any_fault(opening, span),
+            FaultStep::Outage => self.begin_outage(),
             FaultStep::Lose { kind, least } => self.emit(Action::Lose(kind.into(), least + span)),
             FaultStep::CrashOther { except } => {
                 if let Some(leader) = self.any_leader().filter(|&leader| leader != except) {

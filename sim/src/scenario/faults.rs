@@ -49,6 +49,7 @@ impl Parser<'_> {
             ("drift", rate) => NodeFault::Drift(drift(rate)?, lasts),
             ("clock", "freeze") => NodeFault::FreezeClock(lasts),
             ("disk", "slow") => NodeFault::SlowDisk(lasts),
+            ("disk", "late") => NodeFault::LateVolume(lasts),
             ("disk", "stall") => NodeFault::StallDisk(lasts),
             ("disk", name) if let Some(how) = damage(name) => NodeFault::Damage(how, lasts),
             _ => return Err(format!("`{verb} {detail}` takes no `for`")),

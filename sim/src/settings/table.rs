@@ -241,6 +241,8 @@ const FAULTS: &[Row] = &[
     row!("fault_gap", faults.gap as Time),
     row!("longest_fault", faults.longest as Time),
     row!("trigger", faults.trigger),
+    row!("relentless", faults.relentless),
+    row!("outage", faults.outage as Time),
 ];
 
 const WORKLOAD: &[Row] = &[

@@ -10,6 +10,7 @@ use crate::machines::links::DropKind;
 use crate::machines::node::Node;
 use crate::nemesis::Draw;
 use crate::queue::{MS, SECOND, Time};
+use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
 use crate::workload::mixed::not_served;
 use crate::workload::queues::waits_until_end;
@@ -20,7 +21,7 @@ use crate::world::faults::accepted_loss::accept_loss;
 use crate::world::faults::lasting::{abandon_some, leave_links_broken, lose_datagrams};
 use crate::world::faults::late_volumes::mount_late;
 use crate::world::faults::long_split::split_for_long;
-use crate::world::faults::lost_majority::lose_majority;
+use crate::world::faults::lost_majority::{lose_majority, recover_by_force};
 use crate::world::faults::restored_disk::restore_disk;
 use crate::world::final_checks::audience::check_audience;
 use crate::world::final_checks::backups::check_backups;
@@ -45,6 +46,8 @@ use crate::world::undos::undo_last_flush;
 const LAST_COMMANDS: Time = 2 * SECOND;
 /// They stop sooner once they have this many more replies that are no errors.
 const LAST_ANSWERS: u64 = 60;
+/// After unfair faults, a run waits no longer than this for leaders.
+const ELECTS_WITHIN: Time = 6 * SECOND;
 
 impl World {
     /// Plays all phases. For what went wrong, see [`World::violation`].
@@ -72,29 +75,49 @@ impl World {
             world.counts.answers >= enough && world.machines.nodes.iter().all(is_back)
         });
         self.settle();
-        check_restraint(self);
-        check_catch_up(self);
-        check_full_disk(self);
-        check_memory(self);
-        mount_late(self);
-        accept_loss(self);
-        lose_majority(self);
-        check_health(self);
-        check_acknowledgements(self);
+        if self.findings.is_stuck {
+            return recover_by_force(self);
+        }
+        self.play_each(&[
+            check_restraint,
+            check_catch_up,
+            check_full_disk,
+            check_memory,
+            mount_late,
+            accept_loss,
+            lose_majority,
+            check_health,
+            check_acknowledgements,
+        ]);
+    }
+
+    /// Plays steps that need a settled cluster, until one leaves it stuck.
+    fn play_each(&mut self, steps: &[fn(&mut Self)]) {
+        for step in steps {
+            if !self.findings.is_stuck {
+                step(self);
+            }
+        }
     }
 
     /// Lets planned and triggered faults happen from now on.
     pub(crate) fn let_faults_in(&mut self) {
         self.let_background_faults_in();
-        self.nemesis.draws = true;
-        self.machines.queue.push(self.machines.now + 1, SimEvent::Fault);
+        self.draw_faults();
         self.act_as(Actor::Plan, |world| {
             Draw::on(world).schedule_node_loss();
             Draw::on(world).schedule_changes();
             Draw::on(world).schedule_new_addresses();
             Draw::on(world).schedule_disk_copy();
             Draw::on(world).schedule_offline_work();
+            Draw::on(world).schedule_outage();
         });
+    }
+
+    /// The same without the work of an operator.
+    pub(super) fn draw_faults(&mut self) {
+        self.nemesis.draws = true;
+        self.machines.queue.push(self.machines.now + 1, SimEvent::Fault);
     }
 
     /// Lets only the faults happen that are no actions: lost answers, late messages, and limits of
@@ -111,11 +134,11 @@ impl World {
         self.nemesis.late_messages.end_late_messages();
         self.upgrade_older_node();
         let damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
-        let begun = self.machines.all_have_begun();
-        if self.options.phases.core_only && begun && !damaged {
+        let may_break = self.options.unfair || self.machines.all_have_begun() && !damaged;
+        if self.options.phases.core_only && may_break {
             abandon_some(self);
         }
-        if self.options.phases.broken_links && begun && !damaged {
+        if self.options.phases.broken_links && may_break {
             leave_links_broken(self);
         }
         self.options.workload.patience = Time::MAX / 2;
@@ -124,6 +147,7 @@ impl World {
                 self.heal_node(node);
             }
         }
+        self.machines.join_islands(&self.options);
         for client in &mut self.connections.clients {
             client.served.clear();
         }
@@ -183,12 +207,8 @@ impl World {
         can
     }
 
-    /// Marks a node as permanently broken, if the others can do without it. Returns whether that is
-    /// so.
-    pub(super) fn abandon(&mut self, node: usize) -> bool {
-        if !self.can_do_without(node) {
-            return false;
-        }
+    /// Marks a node as permanently broken.
+    pub(super) fn abandon(&mut self, node: usize) {
         self.machines.nodes[node].abandoned = true;
         tell!(self, Party::node(node), Kind::Harm, "stays broken");
         for client in 0..self.connections.clients.len() {
@@ -196,7 +216,6 @@ impl World {
                 clients!(self).disconnect_client(client);
             }
         }
-        true
     }
 
     /// Lets clients finish. Then requires that every command is answered and that replicas are
@@ -206,7 +225,7 @@ impl World {
         let most = self.options.phases.settle;
         // A move goes on until its node has noticed it.
         self.run_while(self.machines.now + most, |world| {
-            world.machines.address_book.are_announced()
+            world.machines.address_book.are_announced() || world.is_beyond_help()
         });
         let mut detected = self.machines.now + self.machines.all_detected(&self.options);
         if self.options.phases.broken_links {
@@ -217,9 +236,9 @@ impl World {
             self.run_while(self.machines.now + most, |world| {
                 let is_settled =
                     || world.unsettled().is_none() && world.checkers.members_apart().is_none();
-                migrator(world).is_some() || is_settled()
+                migrator(world).is_some() || is_settled() || world.is_beyond_help()
             });
-            if self.violation().is_some() || migrator(self).is_none() {
+            if self.violation().is_some() || self.findings.is_stuck || migrator(self).is_none() {
                 break;
             }
             end_migration(self);
@@ -233,9 +252,16 @@ impl World {
         }
         if let Some(what) = self.unsettled() {
             let moves = self.machines.ring_unsettled().as_ref() == Some(&what);
-            let eventual = self.machines.eventual_unsettled().filter(|(_, why)| *why == what);
-            let usual = if moves { rings::AT_REST } else { liveness::LIVENESS };
-            return self.report_violation(eventual.map_or(usual, |(checker, _)| checker), what);
+            let usual = (if moves { rings::AT_REST } else { liveness::LIVENESS }, what);
+            // Eventual replicas need a working ring to learn their places, but no served client.
+            let works = self.machines.unsettled_consensus(&self.checkers).is_none();
+            let (checker, what) =
+                self.machines.eventual_unsettled().filter(|_| works).unwrap_or(usual);
+            self.report_violation(checker, what);
+            if self.findings.is_stuck {
+                self.judge_history();
+            }
+            return;
         }
         self.check_eventual();
         if let Some(what) = await_truncation(self) {
@@ -253,22 +279,40 @@ impl World {
         {
             self.report_violation(watch_guarantees::NAME, what);
         }
-        undo_last_flush(self);
+        self.play_each(&[undo_last_flush]);
+        self.judge_history();
+        self.play_each(&[
+            check_indexes,
+            check_subscribers,
+            check_caches,
+            check_queues,
+            check_backups,
+            check_journals,
+            check_locks,
+            check_audience,
+            check_caught_up,
+            check_leaders,
+        ]);
+        self.count_void_changes();
+    }
+
+    /// Judges all replies and logs so far. That needs no working cluster.
+    fn judge_history(&mut self) {
+        if Rare::StuckForGood.count_if(self.findings.is_stuck) {
+            self.checkers.gives_up();
+            self.check_serial_orders();
+        }
         clients!(self).check_model();
         self.judge_undos();
         self.checkers.at_end(Moment(self.machines.now));
-        check_indexes(self);
-        check_subscribers(self);
-        check_caches(self);
-        check_queues(self);
-        check_backups(self);
-        check_journals(self);
-        check_locks(self);
-        check_audience(self);
-        check_caught_up(self);
-        check_leaders(self);
-        self.count_void_changes();
         self.counts.searched = self.checkers.searched();
+    }
+
+    /// Whether unfair faults have left a partition without a leader, long after the heal.
+    pub(super) fn is_beyond_help(&self) -> bool {
+        let healed = self.checkers.healed_at().filter(|_| self.options.unfair);
+        healed.is_some_and(|at| self.machines.now > at.0 + ELECTS_WITHIN)
+            && self.machines.all_partitions().any(|id| self.machines.lacks_leader(id))
     }
 
     /// Gives an otherwise settled core until this time to agree on who is alive.
@@ -303,8 +347,7 @@ impl World {
         }
         let corrupted = || self.corruption.still_corrupted(&self.machines);
         self.machines
-            .all_partitions()
-            .find_map(|partition| self.machines.unsettled_partition(partition, &self.checkers))
+            .unsettled_consensus(&self.checkers)
             .or_else(|| Some(self.machines.eventual_unsettled()?.1))
             .or_else(|| self.machines.ring_unsettled())
             .or_else(corrupted)

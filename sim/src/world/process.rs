@@ -14,6 +14,7 @@ use crate::disk::Cut;
 use crate::generate::KEYSPACES;
 use crate::machines::chances::Concern;
 use crate::machines::node::Input;
+use crate::options::Options;
 use crate::queue::SECOND;
 use crate::rare::Rare;
 use crate::trace::{Kind, Party, Process, tell};
@@ -54,7 +55,9 @@ impl World {
             return;
         }
         tell!(self, Party::node(node), Kind::Process(Process::Up), "starts");
-        if let Some(address) = self.machines.address_book.start(node) {
+        let Options { few_peers, faults, .. } = &self.options;
+        let is_orphan = *few_peers && faults.relentless && self.machines.faulty;
+        if let Some(address) = self.machines.address_book.start(node, is_orphan) {
             tell!(self, Party::node(node), Kind::Harm, "has the new address {address}");
         }
         let machine = &mut self.machines.nodes[node];

@@ -102,6 +102,7 @@ impl World {
     pub(crate) fn copy_disk(&mut self, node: usize) {
         self.machines.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
         self.effects.copied = Some(node);
+        self.effects.forget_volume(node);
         self.findings.disks.iter_mut().for_each(|disks| disks.copied(node));
     }
 

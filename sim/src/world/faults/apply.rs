@@ -74,6 +74,7 @@ impl World {
             NodeFault::CorruptMemory => self.corrupt_memory(node),
             NodeFault::ForeignDatagram => context!(self).receive_foreign_datagram(node),
             NodeFault::Damage(how, span) => self.damage(node, how, span),
+            NodeFault::LateVolume(span) => self.unmount(node, span),
             NodeFault::CopyDisk => self.copy_disk(node),
             NodeFault::StallDisk(span) => self.stall_disk(node, span),
             NodeFault::SlowDisk(span) => {
@@ -118,7 +119,9 @@ impl World {
 
     fn lose_node(&mut self, node: usize) {
         let is_damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
-        if !is_damaged && self.machines.all_have_begun() && self.abandon(node) {
+        let is_fair = !is_damaged && self.machines.all_have_begun() && self.can_do_without(node);
+        if is_fair || self.options.unfair && self.machines.core().any(|other| other != node) {
+            self.abandon(node);
             self.stop(node, Stop::PowerCut);
             self.counts.coverage.reach(Situation::NodeLost);
         }

@@ -16,13 +16,22 @@ const ENTRIES_OF_REPAIR: u64 = 2;
 
 impl World {
     /// A node loses power, and returns after a pause with damage to acknowledged bytes. Does
-    /// nothing unless good copies keep their majority.
+    /// nothing unless enough good copies are left.
     pub(super) fn damage(&mut self, node: usize, how: Damage, pause: Time) {
-        if self.machines.may_damage(&self.options, &self.checkers) || self.may_damage_second(node) {
+        if self.may_damage_node(node) {
             self.stop(node, Stop::PowerCut);
             self.damage_disk(node, how);
+            self.effects.forget_volume(node);
             self.machines.start_in(node, pause);
         }
+    }
+
+    /// Unfair faults may take a majority. With `--accept-loss`, that would lose writes at once.
+    pub(super) fn may_damage_node(&self, node: usize) -> bool {
+        let is_unfair = self.options.unfair && !self.options.phases.accepts_loss;
+        self.machines.may_damage(&self.options, &self.checkers)
+            || self.may_damage_second(node)
+            || is_unfair && self.machines.has_other_copies(node)
     }
 
     /// Whether five replicas of each partition can bear a damaged node beside this one.

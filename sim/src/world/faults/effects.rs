@@ -1,5 +1,7 @@
 //! Effects of faults that last for a while, and how they end.
 
+use driftless_core::Epoch;
+
 use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
@@ -56,6 +58,15 @@ pub(crate) enum Effect {
     Drifting(usize, i64),
     /// A node is shutting down gracefully, and stops at this time at the latest.
     Retiring(usize, Time),
+    /// A node runs without its volume, which has left under this ring.
+    Unmounted(usize, Epoch),
+}
+
+impl Effects {
+    /// The real disk of a node never returns, if it is unmounted.
+    pub(in crate::world) fn forget_volume(&mut self, node: usize) {
+        self.active.retain(|it| !matches!(it.effect, Effect::Unmounted(own, _) if own == node));
+    }
 }
 
 impl World {
@@ -88,6 +99,11 @@ impl World {
                 self.begin(Effect::Flap(links, !on, until), span);
             }
             Effect::Retiring(node, until) => self.retiring(node, until),
+            Effect::Unmounted(node, epoch) => {
+                if !self.mount(node, epoch) {
+                    self.begin(effect, 300 * MS);
+                }
+            }
             other => {
                 self.undo(&other);
                 self.apply_links();
@@ -138,6 +154,7 @@ impl World {
                 self.machines.nodes[node].clock.thaw(now);
             }
             Effect::Drifting(node, usual) => self.drift(node, usual),
+            Effect::Unmounted(node, epoch) => _ = self.mount(node, epoch),
             Effect::Cut(_)
             | Effect::Hold(_)
             | Effect::Slow(_)

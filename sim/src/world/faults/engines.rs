@@ -23,6 +23,7 @@ pub(super) fn change_engines(world: &mut World, engines: u8, pause: Time) {
     Rare::EnginesChanged.count();
     world.options.engines = engines;
     world.effects.copied = None;
+    (0..world.options.nodes).for_each(|node| world.effects.forget_volume(node));
     for (number, client) in world.connections.clients.iter_mut().enumerate() {
         client.thread = number % usize::from(engines);
     }

@@ -13,9 +13,10 @@ pub(in crate::world) fn abandon_some(world: &mut World) {
     let first = world.machines.receiver_of_snapshot().unwrap_or_else(|| world.machines.any_node());
     for step in 0..nodes {
         let node = (first + step) % nodes;
-        if !world.abandon(node) {
+        if !world.can_do_without(node) {
             return;
         }
+        world.abandon(node);
         break_for_good(world, node);
     }
 }

@@ -31,6 +31,8 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     if (0..world.options.founders().min(3)).all(|founder| late.contains(&founder)) {
         return;
     }
+    // An empty node needs its peers.
+    world.machines.address_book.name_all_peers();
     stop_amid_writes(world, &late, chance);
     for &node in &late {
         world.copy_disk(node);

@@ -8,12 +8,15 @@ use crate::disk::Damage;
 use crate::draw::stream;
 use crate::machines::chances::Indices as _;
 use crate::network::Links;
-use crate::queue::{MS, SECOND};
+use crate::queue::{MS, SECOND, Time};
+use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;
 
 /// The writes after which the copies differ.
 const LAST_WRITES: u64 = 12;
+/// How long the checkers watch a stuck cluster recover.
+const RECOVERY: Time = 15 * SECOND;
 
 /// Lets the copies of a settled cluster differ, and takes most disks. The nodes come back one
 /// by one, and some crash again. Then every partition has to serve.
@@ -37,7 +40,45 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
         }
     }
     world.heal_links();
-    for node in (survivor..survivor + nodes).map(|node| node % nodes) {
+    restart_all(world, survivor, chance);
+    let most = world.machines.now + world.options.phases.settle;
+    if !world.run_while(most, |world| world.unsettled().is_none()) {
+        let what = world.unsettled().unwrap_or_default();
+        world.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
+    }
+}
+
+/// Unfair faults have left a cluster stuck, perhaps amid a move or a resharding. An operator
+/// replaces the broken nodes, and restarts all with `--accept-loss`.
+pub(in crate::world) fn recover_by_force(world: &mut World) {
+    if world.violation().is_some() {
+        return;
+    }
+    tell!(world, Party::Cluster, Kind::Harm, "an operator accepts the loss");
+    world.machines.network.heal();
+    world.machines.address_book.name_all_peers();
+    for node in 0..world.machines.nodes.len() {
+        world.stop(node, Stop::Killed);
+        world.machines.nodes[node].accepts_loss = true;
+        let was_broken = std::mem::take(&mut world.machines.nodes[node].abandoned);
+        if was_broken && world.machines.has_other_copies(node) {
+            world.damage_disk(node, Damage::Wiped);
+        }
+    }
+    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
+    restart_all(world, chance.index(world.machines.nodes.len()), chance);
+    world.run_while(world.machines.now + RECOVERY, |world| {
+        world.machines.unsettled_consensus(&world.checkers).is_none()
+    });
+}
+
+/// Starts the nodes one by one, amid further faults.
+fn restart_all(world: &mut World, first: usize, chance: &mut Chance) {
+    let nodes = world.machines.nodes.len();
+    if world.options.faults.relentless {
+        world.draw_faults();
+    }
+    for node in (first..first + nodes).map(|node| node % nodes) {
         world.start(node);
         world.run_until(world.machines.now + chance.up_to(SECOND));
     }
@@ -47,10 +88,9 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
         world.stop(node, Stop::PowerCut);
         world.start(node);
     }
-    let most = world.machines.now + world.options.phases.settle;
-    if !world.run_while(most, |world| world.unsettled().is_none()) {
-        let what = world.unsettled().unwrap_or_default();
-        world.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
+    if world.nemesis.draws {
+        world.end_faults();
+        (0..nodes).for_each(|node| world.heal_node(node));
     }
 }
 

@@ -10,6 +10,7 @@ pub(super) mod late_volumes;
 pub(super) mod long_split;
 pub(super) mod lost_majority;
 pub(super) mod restored_disk;
+mod unmounted;
 
 use crate::machines::{Context, Machines};
 use crate::nemesis::action::Action;
@@ -35,7 +36,7 @@ impl Target for World {
     }
 
     fn may_damage(&self) -> bool {
-        self.machines.may_damage(&self.options, &self.checkers)
+        self.options.unfair || self.machines.may_damage(&self.options, &self.checkers)
     }
 
     fn can_do_without(&mut self, node: usize) -> bool {

@@ -18,7 +18,7 @@ pub(in crate::world) fn migrator(world: &World) -> Option<usize> {
 pub(in crate::world) fn end_migration(world: &mut World) {
     let deadline = world.machines.now + world.options.phases.settle;
     while let Some(client) = migrator(world).filter(|_| world.violation().is_none()) {
-        if world.machines.now >= deadline {
+        if world.machines.now >= deadline || world.is_beyond_help() {
             return world.report_violation(LIVENESS, "a migration cannot be ended".into());
         }
         let node = world.machines.core().find(|it| world.machines.nodes[*it].takes_clients());

@@ -9,6 +9,7 @@ mod verdicts;
 
 use driftless_core::rng::{Chance, Seed};
 
+use crate::check::members_converged;
 use crate::draw::stream;
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
@@ -53,8 +54,14 @@ pub(super) fn check_health(world: &mut World) {
     world.run_until(world.machines.now + 2 * PROBE_EVERY);
     await_truth(world);
     world.heal_links();
+    world.machines.join_islands(&world.options);
     world.run_until(world.machines.now + 2 * PROBE_EVERY);
     await_truth(world);
+    let most = world.machines.now + grace(world, true);
+    world.run_while(most, |world| world.checkers.members_apart().is_none());
+    if let Some(what) = world.checkers.members_apart() {
+        world.report_violation(members_converged::NAME, format!("after a split: {what}"));
+    }
 }
 
 /// Gives each mistake the time to end, or to become a violation. The gossip of a node that stays

@@ -1,0 +1,49 @@
+//! Relentless faults follow no script: any of them may hit any window and any other fault, at
+//! several nodes at once.
+
+use crate::machines::chances::Indices as _;
+use crate::nemesis::Draw;
+use crate::nemesis::action::{Action, NodeFault};
+use crate::nemesis::aim::Opening;
+use crate::nemesis::steps::FaultStep;
+use crate::queue::{MS, Time};
+
+impl Draw<'_> {
+    /// Whether a fault of many steps would clear the stage, although faults are relentless.
+    pub(super) fn is_too_polite(&mut self, action: &Action) -> bool {
+        matches!(action, Action::Heal | Action::Quiet(_))
+            && self.target.options().faults.relentless
+            && self.target.nemesis().cause.is_some()
+    }
+
+    /// Some faults of a node hit others too: at once, a few messages later, or one after the other.
+    pub(super) fn repeat_elsewhere(&mut self, node: usize, fault: NodeFault) {
+        use NodeFault::{Ambush, CopyDisk, Lost, Rush, Visit};
+        if !self.target.options().faults.relentless
+            || matches!(fault, Ambush(_) | CopyDisk | Lost | Rush | Visit)
+            || !self.target.chances().extras.chance(1, 3)
+        {
+            return;
+        }
+        let within = [0, 5 * MS, 500 * MS][self.target.chances().extras.index(3)];
+        for other in (0..self.target.machines().nodes.len()).filter(|other| *other != node) {
+            if self.target.chances().extras.chance(2, 3) {
+                let pause = self.target.chances().extras.up_to(within);
+                self.later(pause, FaultStep::Aside(Action::Node(other, fault)));
+            }
+        }
+    }
+
+    /// Hits the node of a window, or its peer, with a planned fault. Or all nodes change engines.
+    pub(super) fn strike_with_any_fault(&mut self, opening: Opening, span: Time) {
+        self.target.context().counts.coverage.hits_mut(opening.window).faults += 1;
+        let chance = &mut self.target.chances().extras;
+        let node = if chance.chance(3, 4) { opening.node } else { opening.peer };
+        if chance.chance(1, 16) {
+            let engines = chance.between(1, 3) as u8;
+            self.emit(Action::Engines(engines, span));
+        } else if let Some(fault) = self.any_planned_fault() {
+            self.inject(fault, node, span);
+        }
+    }
+}
