@@ -21,7 +21,8 @@ macro_rules! faults {
             }
         }
 
-        const COUNT: usize = [$(stringify!($name),)+].len();
+        /// Number of faults.
+        pub const FAULTS: usize = [$(stringify!($name),)+].len();
     };
 }
 
@@ -151,9 +152,6 @@ faults! {
     /// write or a new ring has made it void.
     LateMessages = "late-messages",
 }
-
-/// Number of faults.
-pub const FAULTS: usize = COUNT;
 
 impl Fault {
     /// Whether an event triggers it. All others are planned.

@@ -175,7 +175,8 @@ pub struct Checkers {
     waiting: BTreeMap<u32, Vec<OperationId>>,
     /// By operation: whether its answer was checked when it left the node.
     answered: Vec<bool>,
-    heal: Option<Heal>,
+    /// The end of the faults, if the replicas have to converge after it.
+    pub(crate) heal: Option<Heal>,
     searched: Searched,
     election_safety: ElectionSafety,
     log_matching: LogMatching,
@@ -505,16 +506,6 @@ impl Checkers {
     /// nodes, or a core with a majority. `silent`: the others do not run.
     pub(crate) fn healed(&mut self, at: Moment, core: &[NodeId], silent: bool) {
         self.heal = Some(Heal::new(at, core, silent, &self.cluster));
-    }
-
-    /// When the faults have ended.
-    pub(crate) fn healed_at(&self) -> Option<Moment> {
-        self.heal.as_ref().map(|heal| heal.at)
-    }
-
-    /// Unfair faults keep the cluster from settling, so its replicas need not become equal.
-    pub(crate) fn gives_up(&mut self) {
-        self.heal = None;
     }
 
     /// All nodes run, and datagrams reach all of them, at least through others.

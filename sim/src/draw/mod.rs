@@ -92,20 +92,15 @@ pub fn draw(seed: u64) -> Options {
         accepts_loss: nodes > 1 && Chance::new(root, stream::ACCEPTED_LOSS).chance(1, 12),
         ..options.phases
     };
-    draw_harshness(&mut Chance::new(root, stream::HARSHNESS), &mut options);
+    let kindness = Chance::new(root, stream::HARSHNESS).up_to(4);
+    options.unfair = kindness == 0;
+    options.faults.relentless = kindness <= 1;
     draw_features(root, &mut options);
     hit_founding(&mut options);
     length::draw(&mut Chance::new(root, stream::LENGTH), &mut options);
     length::add_outage(&mut Chance::new(root, stream::OUTAGE), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
-}
-
-/// One seed of five is unfair. Those, and as many others, are relentless.
-fn draw_harshness(chance: &mut Chance, options: &mut Options) {
-    let level = chance.up_to(4);
-    options.unfair = level == 0;
-    options.faults.relentless = level <= 1;
 }
 
 /// Lets faults begin before the ring is founded. An older founder that misses that is locked out.

@@ -96,12 +96,9 @@ impl Draw<'_> {
         let lease = timing.lease.0;
         let begin = timeout / 20;
         let late = timeout * 17 / 20;
-        let mut to = Links::NONE;
-        let mut from = Links::NONE;
-        for other in (0..nodes).filter(|&other| other != leader) {
-            to.add(Links::one(other, leader));
-            from.add(Links::one(leader, other));
-        }
+        let from = self.target.machines().links_from(leader);
+        let mut to = Links::of(leader, nodes);
+        to.remove(from);
         let over = begin + late + lease;
         self.emit(Action::Quiet(over));
         self.schedule_contention(leader, key, true, (1, 0, 1));

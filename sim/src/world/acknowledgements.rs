@@ -27,8 +27,7 @@ const STALL: Time = 300 * MS;
 pub(super) fn check_acknowledgements(world: &mut World) {
     // After a loss of datagrams, `FalseSuspicion` allows no further fault.
     let is_whole = world.machines.is_whole() && !world.options.phases.datagram_loss;
-    let is_due = world.options.seed.is_multiple_of(4) && world.violation().is_none();
-    if is_due && is_whole && world.unsettled().is_none() {
+    if world.options.seed.is_multiple_of(4) && is_whole && world.unsettled().is_none() {
         world.judge_acknowledgements();
     }
 }

@@ -50,7 +50,7 @@ struct Trial {
 
 /// Plays a trial if the links of the seed are slow.
 pub(super) fn check_catch_up(world: &mut World) {
-    if !world.options.has_slow_links() || world.violation().is_some() {
+    if !world.options.has_slow_links() {
         return;
     }
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::CATCH_UP);

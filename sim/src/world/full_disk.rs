@@ -55,7 +55,7 @@ pub(super) fn check_full_disk(world: &mut World) {
         && !world.options.has_slow_links()
         // After a loss of datagrams, `FalseSuspicion` allows no further fault.
         && !world.options.phases.datagram_loss;
-    if is_possible && chance.chance(1, 6) && world.violation().is_none() {
+    if is_possible && chance.chance(1, 6) {
         let node = voters[chance.index(voters.len())].0 as usize - 1;
         world.fill_disk(node, [Remedy::Space, Remedy::Deletes][chance.index(2)]);
     }

@@ -9,6 +9,7 @@ use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
 use crate::machines::node::Node;
 use crate::nemesis::Draw;
+use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
 use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
@@ -75,7 +76,7 @@ impl World {
             world.counts.answers >= enough && world.machines.nodes.iter().all(is_back)
         });
         self.settle();
-        if self.findings.is_stuck {
+        if self.findings.is_stuck && self.violation().is_none() {
             return recover_by_force(self);
         }
         self.play_each(&[
@@ -91,10 +92,10 @@ impl World {
         ]);
     }
 
-    /// Plays steps that need a settled cluster, until one leaves it stuck.
+    /// Plays steps that need a settled cluster, until one fails or leaves it stuck.
     fn play_each(&mut self, steps: &[fn(&mut Self)]) {
         for step in steps {
-            if !self.findings.is_stuck {
+            if !self.findings.is_stuck && self.violation().is_none() {
                 step(self);
             }
         }
@@ -253,8 +254,11 @@ impl World {
         if let Some(what) = self.unsettled() {
             let moves = self.machines.ring_unsettled().as_ref() == Some(&what);
             let usual = (if moves { rings::AT_REST } else { liveness::LIVENESS }, what);
-            // Eventual replicas need a working ring to learn their places, but no served client.
-            let works = self.machines.unsettled_consensus(&self.checkers).is_none();
+            // Eventual replicas need a working ring, and relays around broken links.
+            let Options { nodes, limits, phases, .. } = &self.options;
+            let works = !self.findings.is_stuck
+                && self.machines.unsettled_consensus(&self.checkers).is_none()
+                && (!phases.broken_links || *nodes <= limits.mesh_nodes);
             let (checker, what) =
                 self.machines.eventual_unsettled().filter(|_| works).unwrap_or(usual);
             self.report_violation(checker, what);
@@ -299,7 +303,7 @@ impl World {
     /// Judges all replies and logs so far. That needs no working cluster.
     fn judge_history(&mut self) {
         if Rare::StuckForGood.count_if(self.findings.is_stuck) {
-            self.checkers.gives_up();
+            self.checkers.heal = None;
             self.check_serial_orders();
         }
         clients!(self).check_model();
@@ -310,9 +314,17 @@ impl World {
 
     /// Whether unfair faults have left a partition without a leader, long after the heal.
     pub(super) fn is_beyond_help(&self) -> bool {
-        let healed = self.checkers.healed_at().filter(|_| self.options.unfair);
-        healed.is_some_and(|at| self.machines.now > at.0 + ELECTS_WITHIN)
+        let healed = self.checkers.heal.as_ref().filter(|_| self.options.unfair);
+        healed.is_some_and(|it| self.machines.now > it.at.0 + ELECTS_WITHIN)
             && self.machines.all_partitions().any(|id| self.machines.lacks_leader(id))
+    }
+
+    /// Requires that the cluster settles again after a further fault.
+    pub(super) fn settle_after(&mut self, fault: &str) {
+        self.run_while(self.now() + self.options.phases.settle, |it| it.unsettled().is_none());
+        if let Some(what) = self.unsettled() {
+            self.report_violation(liveness::LIVENESS, format!("after {fault}: {what}"));
+        }
     }
 
     /// Gives an otherwise settled core until this time to agree on who is alive.

@@ -6,7 +6,6 @@ use driftless_core::ring::State;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{Event, NodeId, PartitionId};
 
-use crate::check::liveness::LIVENESS;
 use crate::check::restraint::{self, LeaderStays};
 use crate::coverage::Situation;
 use crate::draw::stream;
@@ -22,22 +21,15 @@ const SHORT_GRACE: u32 = 3;
 
 /// Plays one such trouble in some runs. The cluster must be whole.
 pub(super) fn check_restraint(world: &mut World) {
-    let has_links = world.machines.network.cut.is_empty()
-        && world.machines.network.without_datagrams.is_empty();
-    let is_whole = world.machines.core().count() == world.machines.nodes.len() && has_links;
+    let is_whole = world.machines.is_whole() && world.machines.network.without_datagrams.is_empty();
     // Large values hold up heartbeats.
     let is_quick = world.options.workload.large_bytes == 0;
-    if !is_whole || !is_quick || world.violation().is_some() || world.unsettled().is_some() {
+    if !is_whole || !is_quick || world.unsettled().is_some() {
         return;
     }
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::RESTRAINT);
-    let has_troubled = silence_nodes(world, chance)
-        || trouble_follower(world, chance)
-        || draw_slow_disks(world, chance);
-    let most = world.machines.now + world.options.phases.settle;
-    if has_troubled && !world.run_while(most, |world| world.unsettled().is_none()) {
-        let what = world.unsettled().unwrap_or_default();
-        world.report_violation(LIVENESS, format!("after a last trouble: {what}"));
+    if [silence_nodes, trouble_follower, draw_slow_disks].iter().any(|play| play(world, chance)) {
+        world.settle_after("a last trouble");
     }
 }
 

@@ -39,8 +39,7 @@ impl World {
 
     /// Cuts the cluster into two sides that share only one node.
     pub(crate) fn cut_bridge(&mut self, middle: usize) {
-        let links = self.machines.bridge(middle);
-        self.cut(links);
+        self.cut(self.machines.bridge(middle));
     }
 
     /// Lets links fail and recover repeatedly for some time.

@@ -5,6 +5,8 @@
 //!
 //! Finds: `LearnerGetsNewTerm`.
 
+use driftless_core::Role;
+
 use crate::check::cluster_view::{Change, Partition, Violations};
 
 /// The name in violations.
@@ -13,7 +15,9 @@ pub(crate) const NAME: &str = "LearnerNotAhead";
 /// Checks a replica after a turn.
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {
     let new = &change.new.state;
-    if change.fresh || !partition.moves || new.voters.has(change.node) {
+    // The best copy wins an unclean election, also that of a learner. All voters have agreed.
+    let has_won = new.role == Role::Leader && new.term.is_unclean();
+    if change.fresh || !partition.moves || new.voters.has(change.node) || has_won {
         return;
     }
     let committed = partition.committed(partition.commit()).map(|entry| entry.term);

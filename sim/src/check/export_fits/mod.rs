@@ -114,7 +114,9 @@ impl Checkers {
             for id in export.parts.iter().map(|it| it.id).chain([PartitionId::RING]) {
                 steps.entry(id).or_insert_with(|| past.steps(id));
             }
-            if let Err(what) = (Judge { export: &export, past, steps: &steps }).all(error_ms) {
+            let founded = self.setup.replicas.len();
+            let judge = Judge { export: &export, past, steps: &steps, founded };
+            if let Err(what) = judge.all(error_ms) {
                 let at = export.at.0 / 1_000;
                 self.found.report(NAME, || format!("{what}, in the export at {at} us"));
             }
@@ -126,6 +128,8 @@ struct Judge<'a> {
     export: &'a Export,
     past: &'a Past,
     steps: &'a BTreeMap<PartitionId, Vec<Vec<Step>>>,
+    /// The number of partitions in the first ring, without partition 0.
+    founded: usize,
 }
 
 impl Judge<'_> {
@@ -291,7 +295,7 @@ impl Judge<'_> {
     /// With all files, each time is within reach at which all logs had begun.
     fn reaches(&self, from: Moment) -> Result<(), String> {
         let Export { parts, has_all_files, .. } = self.export;
-        if parts.is_empty() && *has_all_files && self.past.have_begun(from) {
+        if parts.is_empty() && *has_all_files && self.past.have_begun(self.founded, from) {
             return Err("an export finds its time out of reach; it has all files".into());
         }
         Ok(())

@@ -94,9 +94,9 @@ impl Past {
         self.logs.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether each log has committed an entry before a moment.
-    pub(super) fn have_begun(&self, before: Moment) -> bool {
-        self.logs.values().all(|log| log[0].committed < before)
+    /// Whether each log has committed an entry before a moment. A stuck run may lack some logs.
+    pub(super) fn have_begun(&self, founded: usize, before: Moment) -> bool {
+        self.logs.len() > founded && self.logs.values().all(|log| log[0].committed < before)
     }
 
     /// The most time that a log may have lost until a moment. A new leader has the time of its log

@@ -24,10 +24,7 @@ type Keys = (Index, u128);
 /// Damages the disk of a node that has no others, and starts it with `--accept-loss`. All that
 /// this start recovers has to be there at the next start, an ordinary one.
 pub(in crate::world) fn accept_loss(world: &mut World) {
-    if world.machines.nodes.len() > 1
-        || world.options.may_lose_writes()
-        || world.violation().is_some()
-    {
+    if world.machines.nodes.len() > 1 || world.options.may_lose_writes() {
         return;
     }
     world.stop(0, Stop::PowerCut);

@@ -5,6 +5,7 @@ use crate::coverage::Situation;
 use crate::machines::chances::Actor;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::queue::{MS, Time};
+use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::faults::effects::Effect;
 use crate::world::faults::engines::change_engines;
@@ -65,8 +66,11 @@ impl World {
             NodeFault::GracefulRestart => self.retire_and_restart(node),
             NodeFault::NewAddress => self.machines.address_book.change_at_start(node),
             NodeFault::Move => self.change_address(node),
-            NodeFault::Pause(span) => self.pause_for(node, span),
-            NodeFault::Suspend(span) => self.suspend_machine(node, span),
+            NodeFault::Suspend(span) if machine.runs() => {
+                tell!(self, Party::node(node), Kind::Harm, "is suspended");
+                self.pause_for(node, span);
+            }
+            NodeFault::Pause(span) | NodeFault::Suspend(span) => self.pause_for(node, span),
             NodeFault::SlowCpu(turn, span) => {
                 machine.turn_cost = turn;
                 self.begin(Effect::SlowCpu(node), span);

@@ -7,7 +7,6 @@ use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -42,10 +41,8 @@ pub(crate) enum Effect {
     Flap(Links, bool, Time),
     /// Messages of one kind are lost.
     DropKind,
-    /// A process is paused.
+    /// A process is paused, or its machine is suspended.
     Paused(usize),
-    /// A machine is suspended.
-    Suspended(usize),
     /// Each turn takes long.
     SlowCpu(usize),
     /// Syncs take long.
@@ -145,7 +142,7 @@ impl World {
     fn undo(&mut self, effect: &Effect) {
         match *effect {
             Effect::DropKind => self.machines.drop_kind = DropKind::Off,
-            Effect::Paused(node) | Effect::Suspended(node) => self.resume(node),
+            Effect::Paused(node) => self.resume(node),
             Effect::SlowCpu(node) => self.machines.nodes[node].turn_cost = self.options.turn_cost,
             Effect::SlowDisk(node) => self.machines.nodes[node].disk_faults.slowness = 1,
             Effect::SlowSyncs(node) => self.machines.nodes[node].disk_faults.shortest_sync = 0,
@@ -196,14 +193,6 @@ impl World {
             self.stop(node, Stop::Killed);
             self.machines.nodes[node].sync_disks(&mut self.machines.pool);
             self.machines.start_in(node, 100 * MS);
-        }
-    }
-
-    pub(super) fn suspend_machine(&mut self, node: usize, span: Time) {
-        if self.machines.nodes[node].runs() {
-            tell!(self, Party::node(node), Kind::Harm, "is suspended");
-            self.pause(node);
-            self.begin(Effect::Suspended(node), span);
         }
     }
 }

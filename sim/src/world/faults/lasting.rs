@@ -23,10 +23,8 @@ pub(in crate::world) fn abandon_some(world: &mut World) {
 
 fn break_for_good(world: &mut World, node: usize) {
     let nodes = world.machines.nodes.len();
-    let mut deaf = Links::NONE;
-    for other in (0..nodes).filter(|&other| other != node) {
-        deaf.add(Links::one(other, node));
-    }
+    let mut deaf = Links::of(node, nodes);
+    deaf.remove(world.machines.links_from(node));
     match world.machines.chances.plan.up_to(3) {
         0 => world.stop(node, Stop::PowerCut),
         1 => world.machines.network.cut.add(Links::of(node, nodes)),
@@ -86,7 +84,5 @@ pub(in crate::world) fn lose_datagrams(world: &mut World) {
     // Each member is probed once a round.
     world.run_until(world.machines.now + 2 * nodes as u64 * period);
     // Keys that expire meanwhile are removed by one more entry.
-    world.run_while(world.machines.now + world.options.phases.settle, |world| {
-        world.unsettled().is_none()
-    });
+    world.run_while(world.now() + world.options.phases.settle, |it| it.unsettled().is_none());
 }

@@ -3,7 +3,6 @@
 
 use driftless_core::rng::{Chance, Seed};
 
-use crate::check::liveness;
 use crate::disk::Damage;
 use crate::draw::stream;
 use crate::machines::chances::Indices as _;
@@ -52,11 +51,7 @@ pub(in crate::world) fn mount_late(world: &mut World) {
         world.damage_disk(node, Damage::PutBack);
     }
     start_one_by_one(world, &late, chance);
-    let most = world.machines.now + world.options.phases.settle;
-    if !world.run_while(most, |world| world.unsettled().is_none()) {
-        let what = world.unsettled().unwrap_or_default();
-        world.report_violation(liveness::LIVENESS, format!("after late volumes: {what}"));
-    }
+    world.settle_after("late volumes");
     context!(world).notice_repairs();
     Rare::MostVolumesWereLate.count_if(count > 1);
 }
@@ -75,7 +70,6 @@ fn is_possible(world: &World) -> bool {
         && !world.options.phases.accepts_loss
         // After a loss of datagrams, `FalseSuspicion` allows no further fault.
         && !world.options.phases.datagram_loss
-        && world.violation().is_none()
         && world.machines.is_whole()
         && world.machines.may_damage(&world.options, &world.checkers)
 }

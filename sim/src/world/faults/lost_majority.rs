@@ -3,7 +3,6 @@
 use driftless_core::PartitionId;
 use driftless_core::rng::{Chance, Seed};
 
-use crate::check::liveness;
 use crate::disk::Damage;
 use crate::draw::stream;
 use crate::machines::chances::Indices as _;
@@ -22,8 +21,7 @@ const RECOVERY: Time = 15 * SECOND;
 /// by one, and some crash again. Then every partition has to serve.
 pub(in crate::world) fn lose_majority(world: &mut World) {
     let nodes = world.machines.nodes.len();
-    let is_whole = world.machines.is_whole();
-    if !world.options.phases.accepts_loss || !is_whole || world.violation().is_some() {
+    if !world.options.phases.accepts_loss || !world.machines.is_whole() {
         return;
     }
     let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
@@ -41,19 +39,12 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
     }
     world.heal_links();
     restart_all(world, survivor, chance);
-    let most = world.machines.now + world.options.phases.settle;
-    if !world.run_while(most, |world| world.unsettled().is_none()) {
-        let what = world.unsettled().unwrap_or_default();
-        world.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
-    }
+    world.settle_after("an accepted loss");
 }
 
 /// Unfair faults have left a cluster stuck, perhaps amid a move or a resharding. An operator
 /// replaces the broken nodes, and restarts all with `--accept-loss`.
 pub(in crate::world) fn recover_by_force(world: &mut World) {
-    if world.violation().is_some() {
-        return;
-    }
     tell!(world, Party::Cluster, Kind::Harm, "an operator accepts the loss");
     world.machines.network.heal();
     world.machines.address_book.name_all_peers();

@@ -15,9 +15,7 @@ const SCRIPT: &[u8] = b"return redis.call('PUBLISH', ARGV[1], ARGV[2])";
 
 /// Publishes in each channel, both ways.
 pub(in crate::world) fn check_audience(world: &mut World) {
-    let machines = &world.machines;
-    let is_promised = machines.is_whole();
-    if world.options.workload.subscribers == 0 || !is_promised || world.violation().is_some() {
+    if world.options.workload.subscribers == 0 || !world.machines.is_whole() {
         return;
     }
     for channel in CHANNELS {

@@ -7,8 +7,7 @@ use crate::world::World;
 /// Once a whole cluster has settled, a backup can take its moment.
 pub(in crate::world) fn check_backups(world: &mut World) {
     let Some(client) = world.workloads.backups.first_reader() else { return };
-    let is_whole = world.machines.is_whole();
-    if !is_whole || world.violation().is_some() {
+    if !world.machines.is_whole() {
         return;
     }
     let client = world.named_client(&format!("reader {client}"));

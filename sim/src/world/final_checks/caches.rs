@@ -12,7 +12,7 @@ pub(in crate::world) fn check_caches(world: &mut World) {
         let Connections { observed, model, .. } = &world.connections;
         observed.caches.values().all(|cache| cache.check(Moment(u64::MAX), model).is_ok())
     };
-    if is_fresh(world) || world.violation().is_some() {
+    if is_fresh(world) {
         return;
     }
     world.run_until(world.machines.now + cache_is_fresh::TOLD_WITHIN + MS);

@@ -8,7 +8,7 @@ use crate::machines::Machines;
 use crate::world::World;
 
 pub(in crate::world) fn check_caught_up(world: &mut World) {
-    if world.violation().is_some() || !world.machines.is_whole() {
+    if !world.machines.is_whole() {
         return;
     }
     if behind(&world.machines).is_some() {

@@ -11,9 +11,6 @@ use crate::world::World;
 /// Waits for the replicas of a settled cluster. An index that did not fit is tried again after ten
 /// seconds.
 pub(in crate::world) fn check_indexes(world: &mut World) {
-    if world.violation().is_some() {
-        return;
-    }
     if find(world, unready).is_some() {
         world.run_while(world.machines.now + 25 * SECOND, |world| find(world, unready).is_none());
     }

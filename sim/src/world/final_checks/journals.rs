@@ -8,7 +8,7 @@ use crate::world::World;
 
 /// Once the cluster has settled, a last read checks all writes.
 pub(in crate::world) fn check_journals(world: &mut World) {
-    if world.options.workload.journals == 0 || world.violation().is_some() {
+    if world.options.workload.journals == 0 {
         return;
     }
     let client = clients!(world).add_client();

@@ -9,7 +9,7 @@ use crate::machines::Machines;
 use crate::world::World;
 
 pub(in crate::world) fn check_leaders(world: &mut World) {
-    if world.violation().is_some() || !world.machines.is_whole() {
+    if !world.machines.is_whole() {
         return;
     }
     let is_large = world.machines.nodes.len() > world.options.limits.mesh_nodes;

@@ -12,7 +12,7 @@ const ATTEMPTS: usize = 4;
 /// Uses each key that transactions across partitions have used, and judges its whole history.
 pub(in crate::world) fn check_locks(world: &mut World) {
     let families = world.connections.serializable.families();
-    if families == 0 || world.violation().is_some() {
+    if families == 0 {
         return;
     }
     let client = clients!(world).add_client();

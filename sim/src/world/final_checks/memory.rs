@@ -10,7 +10,7 @@ const CURSOR_IDLE_MAX: Time = 300 * SECOND;
 /// Disconnects all clients of a whole cluster, and waits until no engine holds anything for them.
 pub(in crate::world) fn check_memory(world: &mut World) {
     let applies = within_budget::applies(&world.options.limits) && world.machines.is_whole();
-    if !applies || world.violation().is_some() {
+    if !applies {
         return;
     }
     for client in 0..world.connections.clients.len() {

@@ -66,9 +66,6 @@ pub(in crate::world) fn check_queues(world: &mut World) {
         .collect();
     let Some(&worker) = workers.first() else { return };
     let partition = world.machines.partitioning().partition_of(LISTS[0].as_bytes());
-    if world.violation().is_some() {
-        return;
-    }
     // Elements that were taken for disconnected clients may still return to their lists.
     world.run_until(world.machines.now + SECOND / 2);
     world.workloads.queues.forget_lost_elements(world.checkers.losses());

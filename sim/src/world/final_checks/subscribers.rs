@@ -9,7 +9,7 @@ use crate::world::World;
 /// Once the cluster has settled, subscribers have every message.
 pub(in crate::world) fn check_subscribers(world: &mut World) {
     let has_gap = !gaps(world).is_empty();
-    if world.options.workload.subscribers == 0 && !has_gap || world.violation().is_some() {
+    if world.options.workload.subscribers == 0 && !has_gap {
         return;
     }
     // A node learns of lost messages by the next heartbeat.

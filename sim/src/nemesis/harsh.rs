@@ -1,12 +1,27 @@
-//! Relentless faults follow no script: any of them may hit any window and any other fault, at
-//! several nodes at once.
+//! Harsh faults. Relentless ones may hit any window and any other fault, at several nodes at once.
+//! An outage lasts until the long timeouts of the core have ended.
 
+use crate::fault::Fault;
 use crate::machines::chances::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, NodeFault};
 use crate::nemesis::aim::Opening;
 use crate::nemesis::steps::FaultStep;
-use crate::queue::{MS, Time};
+use crate::queue::{MS, SECOND, Time};
+
+/// The faults that can be an outage.
+const OUTAGES: [Fault; 10] = [
+    Fault::PartitionHalves,
+    Fault::PartitionRandom,
+    Fault::IsolateLeader,
+    Fault::OneWay,
+    Fault::Hold,
+    Fault::DropKind,
+    Fault::DiskStall,
+    Fault::CrashLeader,
+    Fault::PowerCut,
+    Fault::PauseLeader,
+];
 
 impl Draw<'_> {
     /// Whether a fault of many steps would clear the stage, although faults are relentless.
@@ -45,5 +60,24 @@ impl Draw<'_> {
         } else if let Some(fault) = self.any_planned_fault() {
             self.inject(fault, node, span);
         }
+    }
+
+    /// Schedules the outage, if the options ask for one.
+    pub(crate) fn schedule_outage(&mut self) {
+        let options = self.target.options();
+        if options.faults.outage > 0 {
+            let latest = options.phases.faults.saturating_sub(options.faults.outage);
+            let pause = self.target.chances().triggers.up_to(latest);
+            self.later(pause, FaultStep::Outage);
+        }
+    }
+
+    /// Other faults and most clients go on only in the first and last second of the outage.
+    pub(super) fn begin_outage(&mut self) {
+        let span = self.target.options().faults.outage;
+        let fault = OUTAGES[self.target.chances().plan.index(OUTAGES.len())];
+        let node = self.target.context().machines.any_node();
+        self.inject(fault, node, span);
+        self.later(SECOND, FaultStep::Aside(Action::Quiet(span.saturating_sub(2 * SECOND))));
     }
 }
