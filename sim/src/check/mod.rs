@@ -191,7 +191,7 @@ pub struct Checkers {
     log_pace: answers::log_pace::LogPace,
     pub(crate) ttl_kept: ttl_kept::TtlKept,
     pub(crate) membership: MembershipLattice,
-    false_suspicion: FalseSuspicion,
+    pub(crate) false_suspicion: FalseSuspicion,
     gossip: gossip::Gossip,
     lives: LifeGrows,
     /// The newest ring.
@@ -506,11 +506,6 @@ impl Checkers {
     /// nodes, or a core with a majority. `silent`: the others do not run.
     pub(crate) fn healed(&mut self, at: Moment, core: &[NodeId], silent: bool) {
         self.heal = Some(Heal::new(at, core, silent, &self.cluster));
-    }
-
-    /// All nodes run, and datagrams reach all of them, at least through others.
-    pub(crate) fn all_is_well(&mut self) {
-        self.false_suspicion.all_is_well();
     }
 
     /// A node of the core with a wrong view of another one. By the end of a run there must be none.

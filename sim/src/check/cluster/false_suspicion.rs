@@ -15,15 +15,11 @@ pub(crate) const NAME: &str = "FalseSuspicion";
 /// Whether suspicions are violations.
 #[derive(Debug, Default)]
 pub(crate) struct FalseSuspicion {
-    well: bool,
+    /// Whether all nodes run and reach each other, at least through others.
+    pub(crate) well: bool,
 }
 
 impl FalseSuspicion {
-    /// From now on all nodes run and reach each other, at least through others.
-    pub(crate) fn all_is_well(&mut self) {
-        self.well = true;
-    }
-
     /// An observer has changed its view of a node.
     pub(crate) fn believes(
         &self,
@@ -53,7 +49,7 @@ mod tests {
         let mut checker = FalseSuspicion::default();
         let mut found = Violations::default();
         checker.believes(NodeId(1), NodeId(2), Liveness::Suspect, &mut found);
-        checker.all_is_well();
+        checker.well = true;
         checker.believes(NodeId(1), NodeId(2), Liveness::Alive, &mut found);
         assert_eq!(found.list(), []);
         checker.believes(NodeId(1), NodeId(2), Liveness::Suspect, &mut found);

@@ -80,7 +80,7 @@ pub(in crate::world) fn lose_datagrams(world: &mut World) {
     let what = format_args!("-> n{} loses datagrams", to + 1);
     world.trace.tell_of(world.machines.now, Party::node(from), Kind::Harm, Party::node(to), what);
     world.machines.network.without_datagrams.add(Links::one(from, to));
-    world.checkers.all_is_well();
+    world.checkers.false_suspicion.well = true;
     // Each member is probed once a round.
     world.run_until(world.machines.now + 2 * nodes as u64 * period);
     // Keys that expire meanwhile are removed by one more entry.

@@ -28,6 +28,7 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
     // If all first keepers of the ring were empty, they might found another cluster.
     let founders = world.machines.rings.first().row(PartitionId::RING).target;
     let survivor = founders[chance.index(founders.len())].0 as usize - 1;
+    world.checkers.false_suspicion.well = false;
     write_while_nodes_drop_out(world, chance);
     let mut lost = Vec::new();
     for node in 0..nodes {
