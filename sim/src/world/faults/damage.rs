@@ -28,7 +28,8 @@ impl World {
 
     /// Unfair faults may take a majority. With `--accept-loss`, that would lose writes at once.
     pub(super) fn may_damage_node(&self, node: usize) -> bool {
-        let is_unfair = self.options.unfair && !self.options.phases.accepts_loss;
+        let accepts_loss = self.options.phases.accepts_loss || self.findings.is_stuck;
+        let is_unfair = self.options.unfair && !accepts_loss;
         self.machines.may_damage(&self.options, &self.checkers)
             || self.may_damage_second(node)
             || is_unfair && self.machines.has_other_copies(node)

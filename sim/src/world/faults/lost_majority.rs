@@ -3,6 +3,7 @@
 use driftless_core::PartitionId;
 use driftless_core::rng::{Chance, Seed};
 
+use crate::check::cluster_view::Partition;
 use crate::disk::Damage;
 use crate::draw::stream;
 use crate::machines::chances::Indices as _;
@@ -46,6 +47,13 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
 /// Unfair faults have left a cluster stuck, perhaps amid a move or a resharding. An operator
 /// replaces the broken nodes, and restarts all with `--accept-loss`.
 pub(in crate::world) fn recover_by_force(world: &mut World) {
+    // The checkers know one ring for each epoch, and a lost ring would free its number.
+    let commit = world.checkers.cluster().partition(PartitionId::RING).map(Partition::commit);
+    let has_ring =
+        |node| world.machines.view(node, PartitionId::RING).map(|it| it.commit) >= commit;
+    if !world.machines.core().any(has_ring) {
+        return;
+    }
     tell!(world, Party::Cluster, Kind::Harm, "an operator accepts the loss");
     world.machines.network.heal();
     world.machines.address_book.name_all_peers();
