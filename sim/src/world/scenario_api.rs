@@ -39,8 +39,7 @@ impl World {
 
     /// Cuts the cluster into two sides that share only one node.
     pub(crate) fn cut_bridge(&mut self, middle: usize) {
-        let links = self.machines.bridge(middle);
-        self.cut(links);
+        self.cut(self.machines.bridge(middle));
     }
 
     /// Lets links fail and recover repeatedly for some time.
@@ -102,6 +101,7 @@ impl World {
     pub(crate) fn copy_disk(&mut self, node: usize) {
         self.machines.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
         self.effects.copied = Some(node);
+        self.effects.forget_volume(node);
         self.findings.disks.iter_mut().for_each(|disks| disks.copied(node));
     }
 

@@ -5,6 +5,7 @@ use crate::coverage::Situation;
 use crate::machines::chances::Actor;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::queue::{MS, Time};
+use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::faults::effects::Effect;
 use crate::world::faults::engines::change_engines;
@@ -65,8 +66,11 @@ impl World {
             NodeFault::GracefulRestart => self.retire_and_restart(node),
             NodeFault::NewAddress => self.machines.address_book.change_at_start(node),
             NodeFault::Move => self.change_address(node),
-            NodeFault::Pause(span) => self.pause_for(node, span),
-            NodeFault::Suspend(span) => self.suspend_machine(node, span),
+            NodeFault::Suspend(span) if machine.runs() => {
+                tell!(self, Party::node(node), Kind::Harm, "is suspended");
+                self.pause_for(node, span);
+            }
+            NodeFault::Pause(span) | NodeFault::Suspend(span) => self.pause_for(node, span),
             NodeFault::SlowCpu(turn, span) => {
                 machine.turn_cost = turn;
                 self.begin(Effect::SlowCpu(node), span);
@@ -74,6 +78,7 @@ impl World {
             NodeFault::CorruptMemory => self.corrupt_memory(node),
             NodeFault::ForeignDatagram => context!(self).receive_foreign_datagram(node),
             NodeFault::Damage(how, span) => self.damage(node, how, span),
+            NodeFault::LateVolume(span) => self.unmount(node, span),
             NodeFault::CopyDisk => self.copy_disk(node),
             NodeFault::StallDisk(span) => self.stall_disk(node, span),
             NodeFault::SlowDisk(span) => {
@@ -118,7 +123,9 @@ impl World {
 
     fn lose_node(&mut self, node: usize) {
         let is_damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
-        if !is_damaged && self.machines.all_have_begun() && self.abandon(node) {
+        let is_fair = !is_damaged && self.machines.all_have_begun() && self.can_do_without(node);
+        if is_fair || self.options.unfair && self.machines.core().any(|other| other != node) {
+            self.abandon(node);
             self.stop(node, Stop::PowerCut);
             self.counts.coverage.reach(Situation::NodeLost);
         }

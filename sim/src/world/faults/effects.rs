@@ -1,11 +1,12 @@
 //! Effects of faults that last for a while, and how they end.
 
+use driftless_core::Epoch;
+
 use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -40,10 +41,8 @@ pub(crate) enum Effect {
     Flap(Links, bool, Time),
     /// Messages of one kind are lost.
     DropKind,
-    /// A process is paused.
+    /// A process is paused, or its machine is suspended.
     Paused(usize),
-    /// A machine is suspended.
-    Suspended(usize),
     /// Each turn takes long.
     SlowCpu(usize),
     /// Syncs take long.
@@ -56,6 +55,15 @@ pub(crate) enum Effect {
     Drifting(usize, i64),
     /// A node is shutting down gracefully, and stops at this time at the latest.
     Retiring(usize, Time),
+    /// A node runs without its volume, which has left under this ring.
+    Unmounted(usize, Epoch),
+}
+
+impl Effects {
+    /// The real disk of a node never returns, if it is unmounted.
+    pub(in crate::world) fn forget_volume(&mut self, node: usize) {
+        self.active.retain(|it| !matches!(it.effect, Effect::Unmounted(own, _) if own == node));
+    }
 }
 
 impl World {
@@ -88,6 +96,11 @@ impl World {
                 self.begin(Effect::Flap(links, !on, until), span);
             }
             Effect::Retiring(node, until) => self.retiring(node, until),
+            Effect::Unmounted(node, epoch) => {
+                if !self.mount(node, epoch) {
+                    self.begin(effect, 300 * MS);
+                }
+            }
             other => {
                 self.undo(&other);
                 self.apply_links();
@@ -129,7 +142,7 @@ impl World {
     fn undo(&mut self, effect: &Effect) {
         match *effect {
             Effect::DropKind => self.machines.drop_kind = DropKind::Off,
-            Effect::Paused(node) | Effect::Suspended(node) => self.resume(node),
+            Effect::Paused(node) => self.resume(node),
             Effect::SlowCpu(node) => self.machines.nodes[node].turn_cost = self.options.turn_cost,
             Effect::SlowDisk(node) => self.machines.nodes[node].disk_faults.slowness = 1,
             Effect::SlowSyncs(node) => self.machines.nodes[node].disk_faults.shortest_sync = 0,
@@ -138,6 +151,7 @@ impl World {
                 self.machines.nodes[node].clock.thaw(now);
             }
             Effect::Drifting(node, usual) => self.drift(node, usual),
+            Effect::Unmounted(node, epoch) => _ = self.mount(node, epoch),
             Effect::Cut(_)
             | Effect::Hold(_)
             | Effect::Slow(_)
@@ -179,14 +193,6 @@ impl World {
             self.stop(node, Stop::Killed);
             self.machines.nodes[node].sync_disks(&mut self.machines.pool);
             self.machines.start_in(node, 100 * MS);
-        }
-    }
-
-    pub(super) fn suspend_machine(&mut self, node: usize, span: Time) {
-        if self.machines.nodes[node].runs() {
-            tell!(self, Party::node(node), Kind::Harm, "is suspended");
-            self.pause(node);
-            self.begin(Effect::Suspended(node), span);
         }
     }
 }

@@ -13,19 +13,18 @@ pub(in crate::world) fn abandon_some(world: &mut World) {
     let first = world.machines.receiver_of_snapshot().unwrap_or_else(|| world.machines.any_node());
     for step in 0..nodes {
         let node = (first + step) % nodes;
-        if !world.abandon(node) {
+        if !world.can_do_without(node) {
             return;
         }
+        world.abandon(node);
         break_for_good(world, node);
     }
 }
 
 fn break_for_good(world: &mut World, node: usize) {
     let nodes = world.machines.nodes.len();
-    let mut deaf = Links::NONE;
-    for other in (0..nodes).filter(|&other| other != node) {
-        deaf.add(Links::one(other, node));
-    }
+    let mut deaf = Links::of(node, nodes);
+    deaf.remove(world.machines.links_from(node));
     match world.machines.chances.plan.up_to(3) {
         0 => world.stop(node, Stop::PowerCut),
         1 => world.machines.network.cut.add(Links::of(node, nodes)),
@@ -81,11 +80,9 @@ pub(in crate::world) fn lose_datagrams(world: &mut World) {
     let what = format_args!("-> n{} loses datagrams", to + 1);
     world.trace.tell_of(world.machines.now, Party::node(from), Kind::Harm, Party::node(to), what);
     world.machines.network.without_datagrams.add(Links::one(from, to));
-    world.checkers.all_is_well();
+    world.checkers.false_suspicion.well = true;
     // Each member is probed once a round.
     world.run_until(world.machines.now + 2 * nodes as u64 * period);
     // Keys that expire meanwhile are removed by one more entry.
-    world.run_while(world.machines.now + world.options.phases.settle, |world| {
-        world.unsettled().is_none()
-    });
+    world.run_while(world.now() + world.options.phases.settle, |it| it.unsettled().is_none());
 }
