@@ -104,7 +104,8 @@ impl World {
     /// Lets planned and triggered faults happen from now on.
     pub(crate) fn let_faults_in(&mut self) {
         self.let_background_faults_in();
-        self.draw_faults();
+        self.nemesis.draws = true;
+        self.machines.queue.push(self.machines.now + 1, SimEvent::Fault);
         self.act_as(Actor::Plan, |world| {
             Draw::on(world).schedule_node_loss();
             Draw::on(world).schedule_changes();
@@ -113,12 +114,6 @@ impl World {
             Draw::on(world).schedule_offline_work();
             Draw::on(world).schedule_outage();
         });
-    }
-
-    /// The same without the work of an operator.
-    pub(super) fn draw_faults(&mut self) {
-        self.nemesis.draws = true;
-        self.machines.queue.push(self.machines.now + 1, SimEvent::Fault);
     }
 
     /// Lets only the faults happen that are no actions: lost answers, late messages, and limits of

@@ -72,12 +72,9 @@ pub(in crate::world) fn recover_by_force(world: &mut World) {
     });
 }
 
-/// Starts the nodes one by one, amid further faults.
+/// Starts the nodes one by one, and lets some crash again.
 fn restart_all(world: &mut World, first: usize, chance: &mut Chance) {
     let nodes = world.machines.nodes.len();
-    if world.options.faults.relentless {
-        world.draw_faults();
-    }
     for node in (first..first + nodes).map(|node| node % nodes) {
         world.start(node);
         world.run_until(world.machines.now + chance.up_to(SECOND));
@@ -87,10 +84,6 @@ fn restart_all(world: &mut World, first: usize, chance: &mut Chance) {
         world.run_until(world.machines.now + chance.up_to(SECOND));
         world.stop(node, Stop::PowerCut);
         world.start(node);
-    }
-    if world.nemesis.draws {
-        world.end_faults();
-        (0..nodes).for_each(|node| world.heal_node(node));
     }
 }
 
