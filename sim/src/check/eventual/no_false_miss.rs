@@ -2,7 +2,7 @@
 //! missing (R15). It is checked on keys that are never deleted, which have no such floor. So some
 //! filled replica must have lacked the key while the client waited.
 //!
-//! Finds: `FillingReplicaAnswers`.
+//! Finds: `FillingReplicaAnswers`, unless `FromOneReplica` sees it first.
 
 use super::ledger::Place;
 use super::partition::Partition;

@@ -99,7 +99,7 @@ impl Workload for Searches {
 impl Searches {
     /// Moves or uses an alias, as a user who lacks the rights on some indexes.
     fn send_restricted(&mut self, client: usize, clients: &mut Clients<'_>) {
-        if !is_upgraded(client, clients) {
+        if !is_upgraded(clients.connections[client].node, clients) {
             return;
         }
         if !std::mem::replace(&mut self.has_sent_login, true) {
@@ -115,11 +115,13 @@ impl Searches {
     /// Sends some writes, and often a command on an index right behind them.
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let writer = Writer::new(clients.options);
-        let is_upgraded = is_upgraded(client, clients);
+        let is_upgraded = is_upgraded(clients.connections[client].node, clients);
+        // The leader chooses the rules of a write by its own ring, and the model knows the newest.
+        let has_patterns = all_are_upgraded(clients);
         let visit = (client, visit_of(client, clients));
         let chance = &mut clients.machines.chances.workload;
         let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
-        if is_upgraded && chance.chance(1, 8) {
+        if has_patterns && chance.chance(1, 8) {
             writes.push(writes::with_pattern(chance));
         }
         let index = chance.index(INDEXES.len());
@@ -161,10 +163,13 @@ impl Searches {
     }
 }
 
-/// Whether the node of a client has the level of release 0.8.
-fn is_upgraded(client: usize, clients: &Clients<'_>) -> bool {
-    let mut engines = clients.machines.engines_at(clients.connections[client].node);
-    engines.all(|engine| engine.ring().level() >= Level::RELEASE_0_8)
+/// Whether a node has the level of release 0.8.
+fn is_upgraded(node: usize, clients: &Clients<'_>) -> bool {
+    clients.machines.engines_at(node).all(|engine| engine.ring().level() >= Level::RELEASE_0_8)
+}
+
+fn all_are_upgraded(clients: &Clients<'_>) -> bool {
+    (0..clients.machines.nodes.len()).all(|node| is_upgraded(node, clients))
 }
 
 fn visit_of(client: usize, clients: &Clients<'_>) -> Visit {
