@@ -161,7 +161,7 @@ impl<'a> Words<'a> {
                 out.extend((0..count).map(|number| number.to_string().into()));
             }
             Part::Name(name) if let Some(rule) = self.variant(name) => {
-                self.expand(rule, group, out)
+                self.expand(rule, group, out);
             }
             Part::Name(name) => match GRAMMAR.rules.get(name) {
                 Some(rule) => self.expand(rule, group, out),
