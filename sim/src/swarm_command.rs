@@ -144,7 +144,9 @@ impl Swarm {
             }
             say!("{}", failure.clone().unwrap_or_else(|| passed(&reports)));
             if self.keep_going || failure.is_none() {
-                causes(&reports.failed).iter().for_each(|cause| self.print_cause(cause));
+                for cause in causes(&reports.failed) {
+                    self.print_cause(&cause);
+                }
             }
         }
         match reports.decisive() {
