@@ -301,6 +301,7 @@ const SIM_EFFECTS: &[&str] = &[
     "sim/src/world/faults/apply.rs",
     "sim/src/world/faults/damage.rs",
     "sim/src/world/faults/effects.rs",
+    "sim/src/world/faults/unmounted.rs",
 ];
 
 /// The command line of the simulator measures its speed, but the simulated world has no such clock.
