@@ -22,7 +22,9 @@ pub(in crate::world) fn mount_late(world: &mut World) {
         return;
     }
     let nodes = world.machines.nodes.len();
-    let count = if chance.chance(1, 3) { 1 } else { nodes / 2 + 1 };
+    // A majority that has also lost writes may not return: see `docs/known-issues.md`.
+    let is_alone = chance.chance(1, 3) || world.options.may_lose_writes();
+    let count = if is_alone { 1 } else { nodes / 2 + 1 };
     let first = chance.index(nodes);
     let late: Vec<usize> = (first..first + count).map(|node| node % nodes).collect();
     // If all voters of the first ring are empty, they found it again. In a node, the machines of
