@@ -283,7 +283,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         Ok(runs)
     }
 
-    /// Passes only the words that go on as an ending may. Countless numbers begin as 1 does.
+    /// Skips words whose next byte begins no ending. Otherwise `1` would visit 10, 100 and so on.
     fn runs_with_stem(&mut self, field: FieldId, word: &str) -> Result<Vec<Run>, Error> {
         let own_stem = self.stem(word)?;
         let root = root_of(&own_stem);

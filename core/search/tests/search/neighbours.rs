@@ -17,7 +17,7 @@ enum Spread {
     Clusters(f64),
     /// One element is far larger than the others.
     Outlier,
-    /// Most elements are 0 and the others are 1, so many distances are equal.
+    /// Sparse vectors of zeros and ones, which have many equal distances.
     Sparse,
     /// Multiples of one vector, including 0.
     Line,

@@ -424,7 +424,7 @@ impl Waits {
     }
 }
 
-/// A voter of a partition that this node does not hear, although it has had the time to.
+/// A voter of a partition that is known to be silent or down.
 pub(in crate::engine::clients) fn silent_voter(
     id: PartitionId,
     context: &Context<'_>,

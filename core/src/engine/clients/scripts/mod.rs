@@ -374,7 +374,7 @@ pub(super) fn may_leave(client: ClientId, context: &Context<'_>) -> bool {
 }
 
 /// Whether a full node would refuse the writes of a script, and not the other ones of its
-/// transaction. Admission has not seen its undeclared keys, or was before a second attempt.
+/// transaction. Admission sees no undeclared keys, and does not run again for a second attempt.
 pub(super) fn would_run_in_part(
     commands: &Collected,
     home: Option<PartitionId>,
