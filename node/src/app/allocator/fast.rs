@@ -13,8 +13,8 @@ use std::{io, thread};
 
 use driftless::usage;
 use libmimalloc_sys::{
-    mi_collect, mi_malloc, mi_option_page_max_reclaim, mi_option_purge_delay, mi_option_set,
-    mi_realloc,
+    mi_collect, mi_malloc, mi_option_arena_purge_min_size, mi_option_page_max_reclaim,
+    mi_option_purge_delay, mi_option_set, mi_realloc,
 };
 use mimalloc::MiMalloc;
 
@@ -24,7 +24,10 @@ const KEPT_PAGES: c_long = 8;
 /// How long mimalloc keeps freed memory, in milliseconds: longer than the thread of
 /// [`return_freed`] ever pauses.
 const HOUR: c_long = 3_600_000;
-/// The pause of that thread.
+/// The smallest gap that returns to the system, in KiB. With transparent huge pages, mimalloc would
+/// keep all gaps below 2 MiB, and eviction leaves few larger ones.
+const SMALLEST_GAP: c_long = 64;
+/// The pause of the thread of [`return_freed`].
 const PAUSE: Duration = Duration::from_millis(200);
 /// Each block of mimalloc has this alignment, and asking for it takes a slower path.
 const WORD: usize = size_of::<usize>();
@@ -76,11 +79,7 @@ pub(super) unsafe fn dealloc(block: *mut u8, layout: Layout) {
 
 /// Arranges that freed memory returns to the system. No other thread may run yet.
 pub(super) fn return_freed() -> io::Result<()> {
-    // SAFETY: any number is valid, and no other thread runs.
-    unsafe {
-        mi_option_set(mi_option_purge_delay, HOUR);
-        mi_option_set(mi_option_page_max_reclaim, KEPT_PAGES);
-    }
+    set_options();
     if let Some(limit) = usage::memory_limit() {
         LARGE.store(usize::try_from(limit / LARGE_PART).unwrap_or(usize::MAX), Relaxed);
     }
@@ -95,6 +94,15 @@ pub(super) fn return_freed() -> io::Result<()> {
         }
     };
     thread::Builder::new().name("memory".into()).stack_size(256 << 10).spawn(repeat).map(drop)
+}
+
+fn set_options() {
+    // SAFETY: each option is one word, for which any number is valid.
+    unsafe {
+        mi_option_set(mi_option_purge_delay, HOUR);
+        mi_option_set(mi_option_page_max_reclaim, KEPT_PAGES);
+        mi_option_set(mi_option_arena_purge_min_size, SMALLEST_GAP);
+    }
 }
 
 #[inline]
@@ -115,29 +123,50 @@ fn collect() {
 mod tests {
     use super::*;
 
-    const BYTES: usize = 40 << 20;
-
-    /// Fills a large block and frees it. Returns the bytes of it that are still resident.
-    fn resident_after_free() -> usize {
-        let page = rustix::param::page_size();
-        let layout = Layout::from_size_align(BYTES, page).expect("it is valid");
-        let mut pages = vec![0_u8; BYTES / page];
-        // SAFETY: the block is used only within its layout, and `mincore` does not read it.
-        unsafe {
-            let block = alloc(layout);
-            std::hint::black_box(block).write_bytes(1, BYTES);
-            dealloc(std::hint::black_box(block), layout);
-            // It fails if the block is not even mapped, and then leaves the zeros.
-            libc::mincore(block.cast(), BYTES, pages.as_mut_ptr());
-        }
+    /// The bytes of a block that are resident. It need not be mapped.
+    fn resident(block: *mut u8, layout: Layout) -> usize {
+        let page = layout.align();
+        let mut pages = vec![0_u8; layout.size() / page];
+        // SAFETY: it does not read the block. If that is not mapped, it fails and leaves the zeros.
+        unsafe { libc::mincore(block.cast(), layout.size(), pages.as_mut_ptr()) };
         pages.iter().filter(|state| **state & 1 == 1).count() * page
+    }
+
+    /// Fills blocks and frees every second one. Returns the bytes of those that are still resident
+    /// after `then`.
+    fn resident_after_free(count: usize, bytes: usize, then: fn()) -> usize {
+        let layout =
+            Layout::from_size_align(bytes, rustix::param::page_size()).expect("it is valid");
+        // SAFETY: each block is used only within its layout, and is freed once.
+        unsafe {
+            let blocks: Vec<_> = (0..count).map(|_| std::hint::black_box(alloc(layout))).collect();
+            blocks.iter().for_each(|block| block.write_bytes(1, bytes));
+            let freed = || blocks.iter().step_by(2).copied();
+            freed().for_each(|block| dealloc(std::hint::black_box(block), layout));
+            then();
+            let left = freed().map(|block| resident(block, layout)).sum();
+            blocks.iter().skip(1).step_by(2).for_each(|block| dealloc(*block, layout));
+            left
+        }
+    }
+
+    /// The least of some tries, because other tests may reuse the memory meanwhile.
+    fn least_resident(count: usize, bytes: usize, then: fn()) -> usize {
+        set_options();
+        (0..5).map(|_| resident_after_free(count, bytes, then)).min().expect("there are tries")
     }
 
     #[test]
     fn a_large_block_returns_to_the_system_at_once() {
+        const BYTES: usize = 40 << 20;
         LARGE.store(BYTES - 1, Relaxed);
-        // Other tests may reuse the memory meanwhile.
-        let least = (0..5).map(|_| resident_after_free()).min();
-        assert!(least < Some(BYTES / 2), "{least:?}");
+        let left = least_resident(1, BYTES, || ());
+        assert!(left < BYTES / 2, "{left} bytes");
+    }
+
+    #[test]
+    fn gaps_within_a_huge_page_return_to_the_system() {
+        let left = least_resident(32, 1 << 20, collect);
+        assert!(left < 8 << 20, "{left} bytes");
     }
 }
