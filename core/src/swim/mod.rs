@@ -146,7 +146,7 @@ impl Swim {
             self.on_duplicate(from, header.incarnation, &datagram.updates, out);
             return;
         }
-        self.seeds.heard(from, header.node);
+        self.seeds.heard(from, header.node, header.incarnation);
         // The updates come first, so that the answer to the message takes them into account.
         for update in &datagram.updates {
             self.on_update(from, update, out);

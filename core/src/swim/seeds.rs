@@ -27,8 +27,9 @@ pub(crate) struct Seeds {
 #[derive(Debug)]
 struct Seed {
     address: SocketAddr,
-    /// The node that last sent a datagram from there. It may advertise another address.
-    node: Option<NodeId>,
+    /// The node that last sent a datagram from there, and its incarnation at that time. It may
+    /// advertise another address.
+    sender: Option<(NodeId, u64)>,
 }
 
 impl Seeds {
@@ -47,20 +48,20 @@ impl Seeds {
         }
         if let Some(known) = self.seeds.iter_mut().find(|seed| seed.address == address) {
             // The node that was last heard there may have left the address to another.
-            known.node = None;
+            known.sender = None;
             return;
         }
         if self.seeds.len() == SEEDS_MAX {
             self.seeds.remove(0);
         }
-        self.seeds.push(Seed { address, node: None });
+        self.seeds.push(Seed { address, sender: None });
         self.next_at = Some(self.next_at.map_or(now, |at| at.min(now)));
     }
 
-    /// Notes that `node` sent a datagram from the address `from`.
-    pub(crate) fn heard(&mut self, from: SocketAddr, node: NodeId) {
+    /// Notes that an incarnation of `node` sent a datagram from the address `from`.
+    pub(crate) fn heard(&mut self, from: SocketAddr, node: NodeId, incarnation: u64) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.address == from) {
-            seed.node = Some(node);
+            seed.sender = Some((node, incarnation));
         }
     }
 
@@ -100,9 +101,12 @@ impl Seeds {
 impl Seed {
     /// Whether a live member is known there. One that left may return without knowing this node.
     fn is_joined(&self, view: &View) -> bool {
-        let found = match self.node {
-            Some(node) => view.member(node),
-            None => view.members().find(|member| member.address == self.address),
+        // A later incarnation may have moved, and left the address to another node.
+        let sender = self.sender.map(|(node, incarnation)| (view.member(node), incarnation));
+        let found = match sender {
+            Some((None, _)) => None,
+            Some((Some(member), heard)) if member.incarnation <= heard => Some(member),
+            _ => view.members().find(|member| member.address == self.address),
         };
         found.is_some_and(Member::is_live)
     }

@@ -14,8 +14,7 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let may_fail = options.nodes > 1 && !options.is_calm();
     // The pieces of large values need connections that keep their order.
     let echoes = chance.chance(1, 3) && may_fail && options.workload.large_bytes == 0;
-    // A chain of peers may not hold if only some of its nodes return.
-    options.few_peers = chance.chance(2, 3) && (!options.phases.core_only || options.unfair);
+    options.few_peers = chance.chance(2, 3);
     options.older_node = chance.chance(1, 7) && may_fail;
     options.first_level = (chance.chance(1, 8) && may_fail).then(|| chance.between(1, 15));
     options.echoes = echoes;

@@ -62,6 +62,22 @@ fn nodes_join_through_a_seed_that_starts_late() {
 }
 
 #[test]
+fn a_seed_is_contacted_again_once_the_node_that_was_heard_there_has_moved() {
+    let mut world = World::new(3);
+    world.start_as(3, config(3, &[1]));
+    // Node 2 gets the address of the seed, and then another one.
+    world.start_as(1, ClusterConfig { address: address(1), ..config(2, &[]) });
+    world.run(10_000);
+    assert!(world.view(3, 2).is_some());
+    world.kill(1);
+    world.start_as(2, ClusterConfig { incarnation: 200, ..config(2, &[3]) });
+    world.run(10_000);
+    world.start_as(1, config(1, &[]));
+    world.run(30_000);
+    assert!(world.agree_alive(&[1, 2, 3]));
+}
+
+#[test]
 fn a_node_may_be_its_own_seed() {
     let mut world = World::new(4);
     let mut alias = config(1, &[8, 2]);
