@@ -42,6 +42,8 @@ pub(crate) struct Peer {
     pub(crate) contact: Contact,
     /// The latest life of the node that this process has heard.
     pub(crate) life: Life,
+    /// When this process first heard that life.
+    pub(crate) life_heard_at: Instant,
     pub(crate) lives: HeardLives,
     pub(crate) newest: NewestHeartbeat,
     /// The epoch of its ring.
@@ -206,6 +208,7 @@ impl Peers {
             users: false,
             doubted: false,
             crashed: false,
+            life_heard_at: now,
             changed_at: now,
             clock: None,
             lags_since: None,

@@ -24,6 +24,7 @@
 use crate::config::EngineConfig;
 use crate::ids::{Index, NodeId};
 use crate::quorum::Config;
+use crate::raft::witness::skips_syncs;
 use crate::raft::{Context, Raft};
 use crate::time::{Instant, Span};
 
@@ -68,7 +69,13 @@ impl Raft {
             return context.now;
         }
         // The lease of another node rests on a committed entry, which was here by `foreign_at`.
-        self.foreign_at.plus(self.longest_lease(context.config))
+        let mut made_by = self.foreign_at;
+        // Without syncs, a voter may have lost that entry instead, but only before its restart.
+        if skips_syncs(context) {
+            let voters = context.peers.peers().iter().filter(|it| self.config().is_voter(it.node));
+            made_by = voters.map(|voter| voter.life_heard_at).fold(made_by, Instant::max);
+        }
+        made_by.plus(self.longest_lease(context.config))
     }
 
     /// How long the lease of an earlier leader may last after the newest entry here. That leader

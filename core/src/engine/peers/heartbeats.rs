@@ -290,6 +290,9 @@ impl Heartbeats {
         if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
             peer.changed_at = now;
         }
+        if restarted {
+            peer.life_heard_at = now;
+        }
         let lost = peer.note_published(heartbeat.life, heartbeat.published);
         let has_owed = core::mem::replace(&mut peer.owes_messages, heartbeat.owes_messages);
         let has_ring = heartbeat.epoch > Epoch(0);
