@@ -281,7 +281,9 @@ fn own_replica(
     if let Some(own) = found.partitions.remove(&id) {
         // The ring here may be older than the replica. Even an empty replica may be needed for a
         // majority, and a new one could not vote.
-        return (holds || has_data(&own) || !own.damaged).then_some(own);
+        // Nor would a new one know that damaged files still hold keys.
+        let has_remains = ring.epoch() == Epoch(0) && own.hard_state.0 > Term(0);
+        return (holds || has_data(&own) || !own.damaged || has_remains).then_some(own);
     }
     // A partition without any data may have lost all of it. If the log would not record that, the
     // engine creates the replica later.

@@ -208,9 +208,14 @@ impl RingFollower {
             None if context.ring.holds(context.config.node, id) => {
                 if context.begun && context.wal.is_idle(id) {
                     let alone = context.ring.holds_alone(context.config.node, id);
-                    let replica = match self.leftovers.remove(&id).filter(|_| alone) {
-                        Some(only_copy) => Replica::revive(id, &only_copy, context),
-                        None => Replica::create(id, partition.deleted_at, context),
+                    let replica = match self.leftovers.remove(&id) {
+                        Some(only_copy) if alone => Replica::revive(id, &only_copy, context),
+                        // It may be the last copy. But it has missed any news that its disk is old.
+                        Some(copy) if !copy.damaged => {
+                            let doubted = RecoveredPartition { damaged: true, ..copy };
+                            Replica::revive(id, &doubted, context)
+                        }
+                        _ => Replica::create(id, partition.deleted_at, context),
                     };
                     self.former.hand_to(partition.replica.insert(replica));
                     context.out.events.push(Event::ReplicaCreated { partition: id });
