@@ -7,183 +7,122 @@ use crate::rare::{NodeState, Rare, Request, Requests};
 use crate::tally::Tally;
 use crate::window::{Hits, Windows};
 
-/// A rare situation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Situation {
-    /// A leader answers a read when less than a tenth of its lease is left.
-    LeaseNearlyOver,
-    /// A leader gets a read before it has committed anything in its term.
-    ReadBeforeFirstCommit,
-    /// A leader gets a read after it has ordered another replica to take over.
-    TransferOrdered,
-    /// A leader retires before it has committed anything in its term.
-    RetiredBeforeFirstCommit,
-    /// A read names several keys, and a write of one of them is in doubt.
-    OneKeyInDoubt,
-    /// A key with a time to live is overwritten without one.
-    DeadlineOverwritten,
-    /// WAIT is answered with the number of replicas that have the client's writes.
-    WaitAnswered,
-    /// A command goes to several partitions, and one of them fails.
-    OnePartitionFailed,
-    /// Two nodes have different settings.
-    SettingsDiffer,
-    /// A client watches changes at a replica that lags behind.
-    WatcherBehind,
-    /// One write changes several keys.
-    ManyKeysChanged,
-    /// A user is removed while a client is logged in as that user.
-    UserRemovedInUse,
-    /// A machine is suspended: its clocks go on, its processes do not.
-    MachineSuspended,
-    /// A node is lost and never returns.
-    NodeLost,
-    /// A replica is repaired while clients write.
-    RepairedDuringWrites,
-    /// Without syncs, most replicas have lost entries that one of them has committed.
-    Overruled,
-    /// A subscriber gets a message.
-    MessageHeard,
-    /// A tracking client gets an invalidation.
-    KeyInvalidated,
-    /// EXEC does nothing, because another client has changed a watched key.
-    WatchedKeyChanged,
-    /// A client gets an element that it may have waited for.
-    ElementTaken,
-    /// A consumer acknowledges an entry of a stream.
-    EntryAcknowledged,
-    /// A client pushes an element to one that waits, and at once looks for it.
-    ElementHandedOver,
-    /// A command takes longer than a turn may, or has a long answer.
-    CommandRanLong,
-    /// A page of a collection has become two, or several.
-    PageSplit,
-    /// Pages of a collection have become one.
-    PageJoined,
-    /// A client takes a lock by script.
-    LockTakenByScript,
-    /// A script passes its limit of steps, and its writes are undone.
-    ScriptUndone,
-    /// A client reads a backup to its end.
-    BackupComplete,
-    /// A backup ends with an error.
-    BackupFailed,
-    /// A node joins the ring, or returns to it.
-    NodeJoined,
-    /// An operator drains a node.
-    NodeDrained,
-    /// The replicas of a silent node are made elsewhere.
-    DeadNodeReplaced,
-    /// The replication factor changes.
-    FactorChanged,
-    /// A leader appends the final configuration of a move.
-    PartitionMoved,
-    /// A node deletes a replica.
-    ReplicaDeleted,
-    /// New partitions replace the old ones.
-    Resharded,
-    /// The pause before that takes too long, and the old partitions serve again.
-    SwitchPutOff,
-    /// The planner drops a change or a report that is out of date.
-    RingChangeVoid,
-    /// A client ignores `SMIGRATED`, and gets `MOVED`.
-    NoticeIgnored,
-    /// A run ends with an eventual keyspace.
-    EventualKeyspace,
-    /// A consensus keyspace becomes eventual.
-    KindChanged,
-    /// An eventual replica is deleted, because its target has its records.
-    HandedOver,
-    /// A node that reaches no filled replica runs a command itself.
-    StandIn,
-    /// A comparison repairs an eventual replica.
-    Mismatch,
-    /// A replica removes ended keys or old tombstones, after it has heard all peers.
-    Sweep,
-    /// A replica does so without them, at a limit of its memory.
-    EarlySweep,
-    /// A node with eventual replicas starts from an old copy of its disk.
-    DiskRestored,
-    /// A node takes an eventual write while the cluster is split.
-    WrittenInSplit,
-    /// An eventual write runs alone in its turn, and is compared with the model.
-    CommandAsInRedis,
-    /// A node runs out of memory or disk.
-    NodeFull,
-    /// A seed evicts keys.
-    KeysEvicted,
-    /// A leader lacks committed entries that a power cut has taken.
-    WritesLost,
-    /// Clients wait for one key, and get their elements one by one.
-    WaitersServed,
-    /// A follower of a settled cluster is cut off from its leader, paused or restarted.
-    FollowerTroubled,
-    /// More than a third of a settled cluster is silent for longer than the grace period.
-    ThirdSilent,
-    /// Messages arrive again after a change of term, process, voters or partitions.
-    MessagesEchoed,
-}
-
-impl Situation {
-    /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 56] = [
-        Self::LeaseNearlyOver,
-        Self::ReadBeforeFirstCommit,
-        Self::TransferOrdered,
-        Self::RetiredBeforeFirstCommit,
-        Self::OneKeyInDoubt,
-        Self::DeadlineOverwritten,
-        Self::WaitAnswered,
-        Self::OnePartitionFailed,
-        Self::SettingsDiffer,
-        Self::WatcherBehind,
-        Self::ManyKeysChanged,
-        Self::UserRemovedInUse,
-        Self::MachineSuspended,
-        Self::NodeLost,
-        Self::RepairedDuringWrites,
-        Self::Overruled,
-        Self::MessageHeard,
-        Self::KeyInvalidated,
-        Self::WatchedKeyChanged,
-        Self::ElementTaken,
-        Self::EntryAcknowledged,
-        Self::ElementHandedOver,
-        Self::CommandRanLong,
-        Self::PageSplit,
-        Self::PageJoined,
-        Self::LockTakenByScript,
-        Self::ScriptUndone,
-        Self::BackupComplete,
-        Self::BackupFailed,
-        Self::NodeJoined,
-        Self::NodeDrained,
-        Self::DeadNodeReplaced,
-        Self::FactorChanged,
-        Self::PartitionMoved,
-        Self::ReplicaDeleted,
-        Self::Resharded,
-        Self::SwitchPutOff,
-        Self::RingChangeVoid,
-        Self::NoticeIgnored,
-        Self::EventualKeyspace,
-        Self::KindChanged,
-        Self::HandedOver,
-        Self::StandIn,
-        Self::Mismatch,
-        Self::Sweep,
-        Self::EarlySweep,
-        Self::DiskRestored,
-        Self::WrittenInSplit,
-        Self::CommandAsInRedis,
-        Self::NodeFull,
-        Self::KeysEvicted,
-        Self::WritesLost,
-        Self::WaitersServed,
-        Self::FollowerTroubled,
-        Self::ThirdSilent,
-        Self::MessagesEchoed,
-    ];
+crate::tally::listed! {
+    /// A rare situation.
+    pub enum Situation {
+        /// A leader answers a read when less than a tenth of its lease is left.
+        LeaseNearlyOver,
+        /// A leader gets a read before it has committed anything in its term.
+        ReadBeforeFirstCommit,
+        /// A leader gets a read after it has ordered another replica to take over.
+        TransferOrdered,
+        /// A leader retires before it has committed anything in its term.
+        RetiredBeforeFirstCommit,
+        /// A read names several keys, and a write of one of them is in doubt.
+        OneKeyInDoubt,
+        /// A key with a time to live is overwritten without one.
+        DeadlineOverwritten,
+        /// WAIT is answered with the number of replicas that have the client's writes.
+        WaitAnswered,
+        /// A command goes to several partitions, and one of them fails.
+        OnePartitionFailed,
+        /// Two nodes have different settings.
+        SettingsDiffer,
+        /// A client watches changes at a replica that lags behind.
+        WatcherBehind,
+        /// One write changes several keys.
+        ManyKeysChanged,
+        /// A user is removed while a client is logged in as that user.
+        UserRemovedInUse,
+        /// A machine is suspended: its clocks go on, its processes do not.
+        MachineSuspended,
+        /// A node is lost and never returns.
+        NodeLost,
+        /// A replica is repaired while clients write.
+        RepairedDuringWrites,
+        /// Without syncs, most replicas have lost entries that one of them has committed.
+        Overruled,
+        /// A subscriber gets a message.
+        MessageHeard,
+        /// A tracking client gets an invalidation.
+        KeyInvalidated,
+        /// EXEC does nothing, because another client has changed a watched key.
+        WatchedKeyChanged,
+        /// A client gets an element that it may have waited for.
+        ElementTaken,
+        /// A consumer acknowledges an entry of a stream.
+        EntryAcknowledged,
+        /// A client pushes an element to one that waits, and at once looks for it.
+        ElementHandedOver,
+        /// A command takes longer than a turn may, or has a long answer.
+        CommandRanLong,
+        /// A page of a collection has become two, or several.
+        PageSplit,
+        /// Pages of a collection have become one.
+        PageJoined,
+        /// A client takes a lock by script.
+        LockTakenByScript,
+        /// A script passes its limit of steps, and its writes are undone.
+        ScriptUndone,
+        /// A client reads a backup to its end.
+        BackupComplete,
+        /// A backup ends with an error.
+        BackupFailed,
+        /// A node joins the ring, or returns to it.
+        NodeJoined,
+        /// An operator drains a node.
+        NodeDrained,
+        /// The replicas of a silent node are made elsewhere.
+        DeadNodeReplaced,
+        /// The replication factor changes.
+        FactorChanged,
+        /// A leader appends the final configuration of a move.
+        PartitionMoved,
+        /// A node deletes a replica.
+        ReplicaDeleted,
+        /// New partitions replace the old ones.
+        Resharded,
+        /// The pause before that takes too long, and the old partitions serve again.
+        SwitchPutOff,
+        /// The planner drops a change or a report that is out of date.
+        RingChangeVoid,
+        /// A client ignores `SMIGRATED`, and gets `MOVED`.
+        NoticeIgnored,
+        /// A run ends with an eventual keyspace.
+        EventualKeyspace,
+        /// A consensus keyspace becomes eventual.
+        KindChanged,
+        /// An eventual replica is deleted, because its target has its records.
+        HandedOver,
+        /// A node that reaches no filled replica runs a command itself.
+        StandIn,
+        /// A comparison repairs an eventual replica.
+        Mismatch,
+        /// A replica removes ended keys or old tombstones, after it has heard all peers.
+        Sweep,
+        /// A replica does so without them, at a limit of its memory.
+        EarlySweep,
+        /// A node with eventual replicas starts from an old copy of its disk.
+        DiskRestored,
+        /// A node takes an eventual write while the cluster is split.
+        WrittenInSplit,
+        /// An eventual write runs alone in its turn, and is compared with the model.
+        CommandAsInRedis,
+        /// A node runs out of memory or disk.
+        NodeFull,
+        /// A seed evicts keys.
+        KeysEvicted,
+        /// A leader lacks committed entries that a power cut has taken.
+        WritesLost,
+        /// Clients wait for one key, and get their elements one by one.
+        WaitersServed,
+        /// A follower of a settled cluster is cut off from its leader, paused or restarted.
+        FollowerTroubled,
+        /// More than a third of a settled cluster is silent for longer than the grace period.
+        ThirdSilent,
+        /// Messages arrive again after a change of term, process, voters or partitions.
+        MessagesEchoed,
+    }
 }
 
 /// How often each situation was reached, and which features have met.
@@ -225,12 +164,12 @@ impl Coverage {
 
     /// Each reason for an excuse, with the number of operations that it has covered.
     pub fn excuses(&self) -> impl Iterator<Item = (Excuse, u64)> {
-        Excuse::ALL.iter().copied().zip(self.2.excuses)
+        Excuse::ALL.into_iter().zip(self.2.excuses)
     }
 
     /// Each rare state with its count.
     pub fn rare_states(&self) -> impl Iterator<Item = (Rare, u64)> {
-        Rare::ALL.iter().copied().zip(self.2.rare)
+        Rare::ALL.into_iter().zip(self.2.rare)
     }
 
     /// The requests by their kind and the state of their node.

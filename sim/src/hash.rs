@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::check::hash::mix;
 
 /// A running hash. Two runs with equal hashes saw the same bytes in the same order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct TraceHash {
     state: u64,
 }
@@ -15,11 +15,6 @@ pub struct TraceHash {
 pub struct ByteHash(u64);
 
 impl TraceHash {
-    /// Nothing added yet.
-    pub fn new() -> Self {
-        Self { state: 0 }
-    }
-
     /// Adds a number, with a tag that tells what it is.
     #[inline]
     pub fn number(&mut self, tag: u8, value: u64) {
@@ -47,12 +42,6 @@ impl TraceHash {
     }
 }
 
-impl Default for TraceHash {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,7 +49,7 @@ mod tests {
     #[test]
     fn one_bit_changes_the_hash() {
         let run = |at: u64, tag: u8, number: u64, byte: u8| {
-            let mut hash = TraceHash::new();
+            let mut hash = TraceHash::default();
             for turn in 0..5_000 {
                 let odd = turn == at;
                 hash.number(2 + u8::from(odd) * tag, turn ^ (u64::from(odd) * number));

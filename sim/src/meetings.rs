@@ -13,42 +13,31 @@ const WITHIN: Time = SECOND;
 /// After this number of seeds as `draw` gives them, each pair must have met on a key.
 pub const ENOUGH_SEEDS: u64 = 400;
 
-/// A feature, and when it concerns a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Feature {
-    /// A transaction that names the key has run.
-    Transaction,
-    /// The key or its fields have a deadline when a command uses it.
-    Deadline,
-    /// The key has several pages when a command uses it.
-    LargeCollection,
-    /// A command that names the key has run on another thread.
-    LongCommand,
-    /// A script that declares the key has run.
-    Script,
-    /// A leader evicts the key.
-    Eviction,
-    /// The partition of the key moves when a command uses it.
-    Move,
-    /// A resharding copies the key when a command uses it.
-    Resharding,
+crate::tally::listed! {
+    /// A feature, and when it concerns a key.
+    pub enum Feature {
+        /// A transaction that names the key has run.
+        Transaction,
+        /// The key or its fields have a deadline when a command uses it.
+        Deadline,
+        /// The key has several pages when a command uses it.
+        LargeCollection,
+        /// A command that names the key has run on another thread.
+        LongCommand,
+        /// A script that declares the key has run.
+        Script,
+        /// A leader evicts the key.
+        Eviction,
+        /// The partition of the key moves when a command uses it.
+        Move,
+        /// A resharding copies the key when a command uses it.
+        Resharding,
+    }
 }
 
 const FEATURES: usize = Feature::ALL.len();
 
 impl Feature {
-    /// All features, in the order of their declaration.
-    pub const ALL: [Self; 8] = [
-        Self::Transaction,
-        Self::Deadline,
-        Self::LargeCollection,
-        Self::LongCommand,
-        Self::Script,
-        Self::Eviction,
-        Self::Move,
-        Self::Resharding,
-    ];
-
     /// Each pair of different features, once.
     pub fn pairs() -> impl Iterator<Item = (Self, Self)> {
         let later = |one| Self::ALL.into_iter().filter(move |other| one < *other);

@@ -183,87 +183,58 @@ impl Rare {
     }
 }
 
-/// A kind of request. Each must meet each [`NodeState`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Request {
-    /// Any other read.
-    Read,
-    /// Any other write.
-    Write,
-    /// WATCH and EXEC.
-    Transaction,
-    /// Scripts and functions.
-    Script,
-    /// Blocking pops.
-    Blocking,
-    /// Commands on streams.
-    Stream,
-    /// Scans and KEYS.
-    Scan,
-    /// CHANGES.
-    Changes,
-    /// Commands on channels.
-    PubSub,
-    /// Commands of clients that cache keys.
-    Tracking,
-    /// BACKUP.
-    Backup,
-    /// WAIT and WAITAOF.
-    Wait,
-    /// Logins, and commands on users.
-    Acl,
-    /// Changes of the ring.
-    Operator,
-    /// Commands in eventual keyspaces.
-    Eventual,
+crate::tally::listed! {
+    /// A kind of request. Each must meet each [`NodeState`].
+    pub(crate) enum Request {
+        /// Any other read.
+        Read,
+        /// Any other write.
+        Write,
+        /// WATCH and EXEC.
+        Transaction,
+        /// Scripts and functions.
+        Script,
+        /// Blocking pops.
+        Blocking,
+        /// Commands on streams.
+        Stream,
+        /// Scans and KEYS.
+        Scan,
+        /// CHANGES.
+        Changes,
+        /// Commands on channels.
+        PubSub,
+        /// Commands of clients that cache keys.
+        Tracking,
+        /// BACKUP.
+        Backup,
+        /// WAIT and WAITAOF.
+        Wait,
+        /// Logins, and commands on users.
+        Acl,
+        /// Changes of the ring.
+        Operator,
+        /// Commands in eventual keyspaces.
+        Eventual,
+    }
 }
 
-impl Request {
-    pub(crate) const ALL: [Self; 15] = [
-        Self::Read,
-        Self::Write,
-        Self::Transaction,
-        Self::Script,
-        Self::Blocking,
-        Self::Stream,
-        Self::Scan,
-        Self::Changes,
-        Self::PubSub,
-        Self::Tracking,
-        Self::Backup,
-        Self::Wait,
-        Self::Acl,
-        Self::Operator,
-        Self::Eventual,
-    ];
-}
-
-/// The state of a node that gets a request, the rarest first, or what happens before its reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NodeState {
-    /// It acts as a leader, but another node leads in a later term.
-    Deposed,
-    /// It has not confirmed the users since its start, or has a damaged or unfilled replica.
-    Recovering,
-    /// It has missed a ring or an election, or needs a snapshot.
-    Stale,
-    /// It gives up a leadership while the request waits.
-    StepsDown,
-    /// It installs a snapshot while the request waits.
-    GetsSnapshot,
-    /// It deletes a replica while the request waits.
-    LosesReplica,
-}
-
-impl NodeState {
-    pub(crate) const ALL: [Self; 6] = [
-        Self::Deposed,
-        Self::Recovering,
-        Self::Stale,
-        Self::StepsDown,
-        Self::GetsSnapshot,
-        Self::LosesReplica,
-    ];
+crate::tally::listed! {
+    /// The state of a node that gets a request, the rarest first, or what happens before its reply.
+    pub(crate) enum NodeState {
+        /// It acts as a leader, but another node leads in a later term.
+        Deposed,
+        /// It has not confirmed the users since its start, or has a damaged or unfilled replica.
+        Recovering,
+        /// It has missed a ring or an election, or needs a snapshot.
+        Stale,
+        /// It gives up a leadership while the request waits.
+        StepsDown,
+        /// It installs a snapshot while the request waits.
+        GetsSnapshot,
+        /// It deletes a replica while the request waits.
+        LosesReplica,
+    }
 }
 
 /// How often each kind of request has met a node in each state. It prints as a table.

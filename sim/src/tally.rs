@@ -8,17 +8,27 @@ use std::cell::RefCell;
 use crate::excuse::Excuse;
 use crate::rare::Rare;
 
-/// Declares an enum whose variants are counted in a field of [`Tally`].
-macro_rules! counted {
-    ($(#[$doc:meta])* $name:ident in $field:ident { $($(#[$about:meta])* $variant:ident,)* }) => {
+/// Declares an enum with the list of its variants.
+macro_rules! listed {
+    ($(#[$doc:meta])* $vis:vis enum $name:ident { $($(#[$about:meta])* $variant:ident,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum $name { $($(#[$about])* $variant,)* }
+        $vis enum $name { $($(#[$about])* $variant,)* }
 
         impl $name {
             /// All variants, in the order of their declaration.
-            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+            $vis const ALL: [Self; [$(stringify!($variant),)*].len()] = [$(Self::$variant,)*];
+        }
+    };
+}
+pub(crate) use listed;
 
+/// Declares such an enum whose variants are counted in a field of [`Tally`].
+macro_rules! counted {
+    ($(#[$doc:meta])* $name:ident in $field:ident { $($(#[$about:meta])* $variant:ident,)* }) => {
+        $crate::tally::listed! { $(#[$doc])* pub enum $name { $($(#[$about])* $variant,)* } }
+
+        impl $name {
             /// Counts it once for the run of this thread.
             pub fn count(self) {
                 $crate::tally::OF_RUN.with_borrow_mut(|tally| tally.$field[self as usize] += 1);

@@ -62,6 +62,15 @@ impl Fixture {
         Self::with(nodes, false)
     }
 
+    /// Nodes 1 and 2 of three have the entry `a`. Node 1 leads, and has committed it with digest 7.
+    pub(crate) fn with_commit() -> Self {
+        let mut fixture = Self::new(3);
+        fixture.leads(1, 1);
+        fixture.store(&[1, 2], 1, b"a");
+        fixture.commit(1, 1, 7);
+        fixture
+    }
+
     /// A cluster whose power cuts may lose acknowledged writes.
     pub(crate) fn that_may_lose_writes(nodes: u32) -> Self {
         Self::with(nodes, true)
@@ -222,6 +231,21 @@ impl Fixture {
         self.show(node);
     }
 
+    /// These nodes append an entry, and sync it.
+    pub(crate) fn store(&mut self, nodes: &[u32], term: u64, bytes: &[u8]) {
+        for &node in nodes {
+            self.append(node, term, bytes);
+            self.sync(node);
+        }
+    }
+
+    /// The only node commits the next entry.
+    pub(crate) fn commit_alone(&mut self, bytes: &[u8]) {
+        self.store(&[1], 1, bytes);
+        let index = self.replica(1).state.last.0;
+        self.commit(1, index, index.into());
+    }
+
     /// Commits and applies up to an index.
     pub(crate) fn commit(&mut self, node: u32, index: u64, digest: u128) {
         self.change(node, |state| {
@@ -273,6 +297,12 @@ impl Fixture {
     pub(crate) fn answered(&mut self, id: OperationId, reply: Reply) {
         self.now.0 += 1_000;
         self.checkers.completed(self.now, id, reply);
+    }
+
+    /// The client reads the key `k`, and gets this reply.
+    pub(crate) fn gets(&mut self, reply: Reply) {
+        let read = self.asks(Kind::Get, "k", b"");
+        self.answered(read, reply);
     }
 
     /// The client gets the answer to a WAIT.

@@ -46,7 +46,7 @@ pub(crate) struct Hangup {
 }
 
 /// A client with at most one connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Client {
     /// The node that it is, or was last, connected to.
     pub(crate) node: usize,

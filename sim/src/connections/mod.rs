@@ -30,16 +30,14 @@ use driftless_core::{ClientId, Keyspace};
 use crate::check::appended_once::AppendedOnce;
 use crate::check::as_modelled::AsModelled;
 use crate::check::as_modelled::observers::Observed;
-use crate::check::guarded::Guarded;
 use crate::check::heard::Heard;
 use crate::check::incidents::Incidents;
 pub(crate) use crate::check::resp as reply;
-use crate::check::retry_is_safe::RetryIsSafe;
 use crate::check::strictly_serializable::StrictlySerializable;
 use crate::check::victims::Victims;
 use crate::check::{Checkers, Moment, OperationId, Violation};
 use crate::connections::ambush::Ambush;
-use crate::connections::client::{Client, Hangup, Known, Tag, Transaction, role};
+use crate::connections::client::{Client, Hangup, Tag, role};
 use crate::connections::commands::Generated;
 use crate::connections::features::Features;
 use crate::connections::scripted::Followed;
@@ -54,7 +52,7 @@ use crate::queue::Time;
 use crate::trace::{self, Party, Trace, tell};
 
 /// All clients, whichever workload they belong to.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Connections {
     pub(crate) clients: Vec<Client>,
     /// The connections that have ended since the workloads were last told.
@@ -113,6 +111,13 @@ impl Clients<'_> {
         self.findings.report(Violation { checker, at: Moment(self.machines.now), what });
     }
 
+    /// Adds a client at the ordinary port, which no fault borrows for other commands.
+    pub(crate) fn add_listener(&mut self) -> usize {
+        let client = self.add_client();
+        self.connections.start_listening(client);
+        client
+    }
+
     /// Adds a client. Returns its number.
     pub(crate) fn add_client(&mut self) -> usize {
         let node = self.connections.clients.len() % self.machines.nodes.len();
@@ -125,32 +130,9 @@ impl Clients<'_> {
         self.connections.clients.push(Client {
             node,
             thread,
-            connected: false,
-            sent_at: 0,
-            boot: 0,
-            pending: VecDeque::new(),
-            retries: RetryIsSafe::default(),
-            guard: Guarded::default(),
-            partial: Vec::new(),
-            name: None,
             in_cluster_mode,
             read_only,
-            was_read_only: false,
-            permanent_keys: Known::default(),
-            transaction: Transaction::default(),
-            tasks: 0,
-            listens: false,
-            works: false,
-            keyspace: Keyspace(0),
-            user: None,
-            answered_at: 0,
-            write_answered_at: None,
-            backup_since: 0,
-            last_answer: None,
-            met_no_leader: false,
-            served: BTreeSet::new(),
-            inbox: None,
-            done: false,
+            ..Client::default()
         });
         self.connections.clients.len() - 1
     }
@@ -295,29 +277,14 @@ impl Connections {
     pub(crate) fn new(options: &Options, placement: &Placement) -> Self {
         let workload = &options.workload;
         Self {
-            clients: Vec::new(),
-            hangups: Vec::new(),
-            tokens: 0,
-            generated: None,
-            heard: Heard::default(),
             has_receipts: options.begins_at_newest_level(),
-            observed: Observed::default(),
-            victims: Victims::default(),
-            journals: AppendedOnce::default(),
-            serializable: StrictlySerializable::default(),
-            incidents: Incidents::default(),
-            readiness: readiness::Readiness::default(),
-            loads: <_>::default(),
-            followed: Followed::default(),
-            ambush: Ambush::default(),
-            features: Features::default(),
-            harm: harm::Harm::default(),
             model: AsModelled::new(*placement.partitioning()),
             // A run without a workload is a scenario, whose clients may select those keyspaces.
             follows_logs: workload.modelled + workload.caches > 0
                 || workload.mixed_commands
                 || workload.search
                 || workload.clients == 0,
+            ..Self::default()
         }
     }
 

@@ -146,7 +146,8 @@ fn draw_features(root: Seed, options: &mut Options) {
     options.disk.snapshot_sync = pick(overlap, &[0, MS / 20, MS, 8 * MS]);
 }
 
-fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
+/// Any of some values.
+pub(crate) fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
     from[chance.up_to(from.len() as u64 - 1) as usize]
 }
 

@@ -16,6 +16,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::Chance;
 
 use crate::check::model::database::{self, Bytes};
+use crate::draw::pick;
 use body::{BODIES, Body, Ending, Shebang};
 use grammar::{GRAMMAR, Row, Sender};
 pub(crate) use words::ballast;
@@ -353,10 +354,6 @@ fn avoid_revised_rules(command: &mut Command) {
 pub fn spec_of(command: &[impl AsRef<[u8]>]) -> Option<&'static Spec> {
     let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
     command::resolve(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).ok()
-}
-
-fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
-    from[chance.up_to(from.len() as u64 - 1) as usize]
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub(super) enum State {
 impl State {
     pub(super) fn named(name: &str) -> Parsed<Self> {
         let situation = Situation::ALL.into_iter().find(|it| format!("{it:?}") == name);
-        let rare = Rare::ALL.iter().copied().find(|it| format!("{it:?}") == name);
+        let rare = Rare::ALL.into_iter().find(|it| format!("{it:?}") == name);
         let state = situation.map(Self::Situation).or(rare.map(Self::Rare));
         state.ok_or_else(|| format!("unknown state `{name}`"))
     }

@@ -8,10 +8,11 @@ use driftless_core::start::{Founding, RingFacts, Vetting, Wait};
 use driftless_core::{Instant, NodeId, Span};
 
 use super::host::{Files, Host};
-use super::plan::{Peers, address_of, pick};
+use super::plan::{Peers, address_of};
 use super::world::{Operator, STRANGERS, World, blame};
 use crate::calls::call;
 use crate::check::start;
+use crate::draw::pick;
 use crate::run::Finding;
 
 /// The time with faults.

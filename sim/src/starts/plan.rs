@@ -6,6 +6,8 @@ use driftless_core::NodeId;
 use driftless_core::rng::Chance;
 use driftless_core::start::{Founding, Greeting, SharedSettings, StartConfig, Target};
 
+use crate::draw::pick;
+
 /// Whom the nodes list as their peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Peers {
@@ -114,8 +116,4 @@ pub(super) fn resolve(target: &Target) -> SocketAddr {
 
 pub(super) fn host_at(address: SocketAddr) -> usize {
     (0..usize::from(u8::MAX)).find(|host| address_of(*host) == address).expect("a host has it")
-}
-
-pub(super) fn pick<T: Copy>(chance: &mut Chance, all: &[T]) -> T {
-    all[chance.up_to(all.len() as u64 - 1) as usize]
 }

@@ -56,9 +56,9 @@ impl Workload for Admins {
         if !clients.options.workload.admins {
             return;
         }
-        self.admin = add_client(clients);
+        self.admin = clients.add_listener();
         for _ in 0..PROBERS {
-            self.probers[add_client(clients)] = Some(Prober::default());
+            self.probers[clients.add_listener()] = Some(Prober::default());
         }
     }
 
@@ -204,13 +204,6 @@ fn is_bound_since(node: usize, change: &Change, clients: &Clients<'_>) -> bool {
     ring.nodes().any(|it| it == NodeId(node as u32 + 1))
         && ring.rows().all(|(_, row)| row.voters().len() > 1)
         && !clients.has_missed_node_but(Some(node), change.node, change.sent_at)
-}
-
-/// Adds a client at the ordinary port, which no fault borrows for other commands.
-fn add_client(clients: &mut Clients<'_>) -> usize {
-    let client = clients.add_client();
-    clients.connections.start_listening(client);
-    client
 }
 
 fn send(client: usize, line: &str, sent: Sent, clients: &mut Clients<'_>) {

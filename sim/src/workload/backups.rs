@@ -110,8 +110,7 @@ impl Workload for Backups {
         let readers = clients.options.workload.backups;
         let tellers = (0..TELLERS).filter(|_| readers > 0).map(|_| Banker::Teller(false));
         for banker in tellers.chain((0..readers).map(|_| Banker::Reader(None))) {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            let client = clients.add_listener();
             clients.connections[client].tasks |= role::BANKS;
             self.bankers[client] = Some(banker);
         }

@@ -78,8 +78,7 @@ impl Workload for Balanced {
         let workload = &clients.options.workload;
         if workload.cluster_wide && workload.clients > 0 {
             for task in TASKS {
-                let client = clients.add_client();
-                clients.connections.start_listening(client);
+                let client = clients.add_listener();
                 self.states[client] = Some(State { task, id: None, target: None, cached: None });
             }
         }

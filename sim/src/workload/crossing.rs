@@ -62,8 +62,7 @@ impl Workload for Crossing {
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         for _ in 0..clients.options.workload.crossing {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            clients.add_listener();
         }
     }
 

@@ -40,8 +40,7 @@ impl Workload for Driver {
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         if clients.options.workload.whole_driver {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            clients.add_listener();
         }
     }
 

@@ -77,8 +77,7 @@ impl Workload for Greedy {
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         if within_budget::applies(&clients.options.limits) {
             for _ in 0..CLIENTS {
-                let client = clients.add_client();
-                clients.connections.start_listening(client);
+                let client = clients.add_listener();
                 self.greeds.insert(client, Greed::ReadsMuch);
             }
         }

@@ -23,8 +23,7 @@ impl Workload for Notices {
     /// Adds the client. It connects and pauses like a subscriber.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         if clients.options.workload.notices {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            let client = clients.add_listener();
             clients.connections[client].in_cluster_mode = true;
             self.ranges[client] = Some(Vec::new());
         }

@@ -15,7 +15,7 @@ use crate::check::{Moment, cache_is_fresh, heard};
 use crate::connections::client::role;
 use crate::connections::{Clients, Connections};
 use crate::coverage::Situation;
-use crate::draw::stream;
+use crate::draw::{pick, stream};
 use crate::excuse::Excuse;
 use crate::generate::{Command, Generator, KEYSPACES, spec_of};
 use crate::machines::chances::Indices as _;
@@ -365,8 +365,4 @@ fn hot_key(number: u64) -> String {
 
 fn words_of(line: &str) -> Vec<&[u8]> {
     line.split_whitespace().map(str::as_bytes).collect()
-}
-
-fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
-    from[chance.index(from.len())]
 }

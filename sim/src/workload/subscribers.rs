@@ -33,8 +33,7 @@ impl Workload for Subscribers {
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         for _ in 0..clients.options.workload.subscribers {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            clients.add_listener();
         }
     }
 

@@ -62,8 +62,7 @@ impl Workload for Timers {
 
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         if clients.options.workload.timers {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            let client = clients.add_listener();
             clients.connections[client].tasks |= role::TIMERS;
         }
     }

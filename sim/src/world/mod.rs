@@ -128,7 +128,7 @@ impl World {
         let machines = Machines::new(&options, root, streams(root));
         let mut world = Self {
             checkers: checkers(&options, &machines.placement),
-            hash: TraceHash::new(),
+            hash: TraceHash::default(),
             trace: Trace::new(options.trace),
             counts: Counts::default(),
             findings: Findings { skips_bounds: options.unfair, ..Findings::default() },

@@ -120,9 +120,7 @@ mod tests {
         let mut fixture = Fixture::new(1);
         for number in 1..=2 {
             let write = fixture.asks(Kind::Append, "k", &token(number));
-            fixture.append(1, 1, &token(number));
-            fixture.sync(1);
-            fixture.commit(1, u64::from(number), u128::from(number));
+            fixture.commit_alone(&token(number));
             fixture.answered(write, Reply::Integer(12 * i64::from(number)));
         }
         fixture

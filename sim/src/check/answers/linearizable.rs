@@ -273,9 +273,7 @@ mod tests {
         let mut fixture = Fixture::new(1);
         for number in 1..=2 {
             let write = fixture.asks(Kind::Set, "k", &token(number));
-            fixture.append(1, 1, &token(number));
-            fixture.sync(1);
-            fixture.commit(1, u64::from(number), u128::from(number));
+            fixture.commit_alone(&token(number));
             fixture.answered(write, Reply::Ok);
         }
         fixture
@@ -284,16 +282,14 @@ mod tests {
     #[test]
     fn reading_the_last_write_is_fine() {
         let mut fixture = two_writes();
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Value(token(2).to_vec()));
+        fixture.gets(Reply::Value(token(2).to_vec()));
         fixture.clean();
     }
 
     #[test]
     fn a_stale_read_is_found() {
         let mut fixture = two_writes();
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Value(token(1).to_vec()));
+        fixture.gets(Reply::Value(token(1).to_vec()));
         fixture.violates(NAME);
     }
 
@@ -313,11 +309,8 @@ mod tests {
     #[test]
     fn a_write_may_take_effect_at_any_of_its_copies() {
         let mut fixture = two_writes();
-        fixture.append(1, 1, &token(1));
-        fixture.sync(1);
-        fixture.commit(1, 3, 3);
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Value(token(1).to_vec()));
+        fixture.commit_alone(&token(1));
+        fixture.gets(Reply::Value(token(1).to_vec()));
         fixture.clean();
     }
 
@@ -326,9 +319,7 @@ mod tests {
         let mut fixture = Fixture::new(1);
         let read = fixture.asks(Kind::Get, "k", b"");
         let write = fixture.asks(Kind::Set, "k", &token(1));
-        fixture.append(1, 1, &token(1));
-        fixture.sync(1);
-        fixture.commit(1, 1, 1);
+        fixture.commit_alone(&token(1));
         fixture.answered(write, Reply::Ok);
         fixture.answered(read, Reply::Nil);
         fixture.clean();
@@ -343,9 +334,7 @@ mod tests {
             let read = fixture.asks(Kind::Get, "k", b"");
             let third = fixture.asks(Kind::Set, "k", &token(3));
             for number in 1..=3 {
-                fixture.append(1, 1, &token(number));
-                fixture.sync(1);
-                fixture.commit(1, u64::from(number), u128::from(number));
+                fixture.commit_alone(&token(number));
             }
             fixture.answered(first, Reply::Ok);
             fixture.answered(second, Reply::Ok);
@@ -362,8 +351,7 @@ mod tests {
     fn an_uncommitted_value_is_found() {
         let mut fixture = two_writes();
         let _ = fixture.asks(Kind::Set, "k", &token(3));
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Value(token(3).to_vec()));
+        fixture.gets(Reply::Value(token(3).to_vec()));
         fixture.violates(NAME);
     }
 
@@ -371,13 +359,11 @@ mod tests {
     fn a_missing_key_needs_a_deletion() {
         let mut fixture = two_writes();
         let delete = fixture.asks(Kind::Delete, "k", b"");
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Nil);
+        fixture.gets(Reply::Nil);
         fixture.answered(delete, Reply::Integer(1));
         fixture.clean();
         let mut fixture = two_writes();
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Nil);
+        fixture.gets(Reply::Nil);
         fixture.violates(NAME);
     }
 }

@@ -399,9 +399,7 @@ mod tests {
     fn an_answer_after_the_commit_is_fine() {
         let mut fixture = Fixture::new(1);
         let write = fixture.asks(Kind::Set, "k", &token(3));
-        fixture.append(1, 1, &[b"header".as_slice(), &token(3)].concat());
-        fixture.sync(1);
-        fixture.commit(1, 1, 7);
+        fixture.commit_alone(&[b"header".as_slice(), &token(3)].concat());
         fixture.answered(write, Reply::Ok);
         fixture.clean();
     }
@@ -419,13 +417,11 @@ mod tests {
     fn a_refused_write_that_is_shown_is_found() {
         let mut fixture = Fixture::new(1);
         let write = fixture.asks(Kind::Set, "k", &token(3));
-        fixture.append(1, 1, &token(3));
-        fixture.sync(1);
+        fixture.store(&[1], 1, &token(3));
         fixture.answered(write, Reply::Refused);
         fixture.commit(1, 1, 7);
         fixture.clean();
-        let read = fixture.asks(Kind::Get, "k", b"");
-        fixture.answered(read, Reply::Value(token(3).to_vec()));
+        fixture.gets(Reply::Value(token(3).to_vec()));
         fixture.violates(NAME);
     }
 

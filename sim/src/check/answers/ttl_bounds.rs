@@ -409,9 +409,7 @@ mod tests {
     fn written_for(ttl: u64) -> Fixture {
         let mut fixture = Fixture::new(1);
         let write = fixture.asks_with(Kind::SetExpiring, "k", &token(1), ttl.cast_signed());
-        fixture.append(1, 1, &[&[2], &(WALL << 16).to_le_bytes()[..], &token(1)].concat());
-        fixture.sync(1);
-        fixture.commit(1, 1, 1);
+        fixture.commit_alone(&[&[2], &(WALL << 16).to_le_bytes()[..], &token(1)].concat());
         fixture.pass_ms(1);
         fixture.answered(write, Reply::Ok);
         fixture
@@ -430,9 +428,7 @@ mod tests {
 
     fn lock(fixture: &mut Fixture, number: u32) {
         let lock = fixture.asks_with(Kind::Lock, "k", &token(number), TTL.cast_signed());
-        fixture.append(1, 1, &token(number));
-        fixture.sync(1);
-        fixture.commit(1, u64::from(number), 1);
+        fixture.commit_alone(&token(number));
         fixture.answered(lock, Reply::Ok);
     }
 
@@ -549,9 +545,7 @@ mod tests {
     fn a_key_that_expires_by_an_old_deadline_is_found() {
         let mut fixture = written();
         let write = fixture.asks(Kind::Set, "k", &token(2));
-        fixture.append(1, 1, &token(2));
-        fixture.sync(1);
-        fixture.commit(1, 2, 1);
+        fixture.commit_alone(&token(2));
         fixture.answered(write, Reply::Ok);
         read(&mut fixture, 2 * TTL, Reply::Nil);
         fixture.violates(NAME);

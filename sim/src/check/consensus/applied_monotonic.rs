@@ -56,14 +56,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_goes_on_is_fine() {
-        let mut fixture = Fixture::new(3);
-        fixture.leads(1, 1);
-        fixture.append(1, 1, b"a");
-        fixture.append(2, 1, b"a");
-        fixture.sync(1);
-        fixture.sync(2);
-        fixture.commit(1, 1, 7);
-        fixture.clean();
+        Fixture::with_commit().clean();
     }
 
     #[test]
@@ -84,8 +77,7 @@ mod tests {
     #[test]
     fn a_commit_that_goes_back_is_found() {
         let mut fixture = Fixture::new(1);
-        fixture.append(1, 1, b"a");
-        fixture.sync(1);
+        fixture.store(&[1], 1, b"a");
         fixture.commit(1, 1, 7);
         fixture.change(1, |state| {
             state.commit = Index(0);

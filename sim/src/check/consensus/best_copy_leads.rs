@@ -69,13 +69,7 @@ mod tests {
 
     /// Nodes 1 and 2 have committed an entry. Then these nodes lose their disks, and one leads.
     fn unclean_election(lost: &[u32], winner: u32) -> Fixture {
-        let mut fixture = Fixture::new(3);
-        fixture.leads(1, 1);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
-        fixture.commit(1, 1, 7);
+        let mut fixture = Fixture::with_commit();
         for node in lost.iter().copied().map(NodeId) {
             fixture.checkers.crashed(node);
             fixture.checkers.disk_damaged(node);

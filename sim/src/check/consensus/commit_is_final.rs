@@ -74,12 +74,8 @@ mod tests {
     /// term 3.
     fn figure_8() -> Fixture {
         let mut fixture = Fixture::new(5);
-        for node in 1..=3 {
-            fixture.append(node, 2, b"a");
-            fixture.sync(node);
-        }
-        fixture.append(5, 3, b"b");
-        fixture.sync(5);
+        fixture.store(&[1, 2, 3], 2, b"a");
+        fixture.store(&[5], 3, b"b");
         fixture
     }
 
@@ -93,10 +89,7 @@ mod tests {
     #[test]
     fn a_leader_does_not_commit_entries_of_an_old_term_alone() {
         let mut fixture = Fixture::new(3);
-        for node in 1..=3 {
-            fixture.append(node, 2, b"a");
-            fixture.sync(node);
-        }
+        fixture.store(&[1, 2, 3], 2, b"a");
         fixture.leads(1, 3);
         fixture.commit(1, 1, 7);
         fixture.violates(NAME);
@@ -105,10 +98,7 @@ mod tests {
     #[test]
     fn an_old_entry_is_final_once_one_of_the_current_term_follows() {
         let mut fixture = figure_8();
-        for node in 1..=3 {
-            fixture.append(node, 4, b"c");
-            fixture.sync(node);
-        }
+        fixture.store(&[1, 2, 3], 4, b"c");
         fixture.commit(1, 2, 7);
         fixture.clean();
     }

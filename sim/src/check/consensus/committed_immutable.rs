@@ -78,19 +78,9 @@ mod tests {
     use super::*;
     use crate::check::fixture::Fixture;
 
-    fn one_committed() -> Fixture {
-        let mut fixture = Fixture::new(3);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
-        fixture.commit(1, 1, 7);
-        fixture
-    }
-
     #[test]
     fn the_same_entry_committed_everywhere_is_fine() {
-        let mut fixture = one_committed();
+        let mut fixture = Fixture::with_commit();
         fixture.append(3, 2, b"x");
         fixture.replace(3, 1, 1, b"a");
         fixture.sync(3);
@@ -101,16 +91,15 @@ mod tests {
 
     #[test]
     fn another_entry_committed_at_the_index_is_found() {
-        let mut fixture = one_committed();
-        fixture.append(3, 2, b"x");
-        fixture.sync(3);
+        let mut fixture = Fixture::with_commit();
+        fixture.store(&[3], 2, b"x");
         fixture.commit(3, 1, 9);
         fixture.violates(NAME);
     }
 
     #[test]
     fn giving_up_a_committed_entry_is_found() {
-        let mut fixture = one_committed();
+        let mut fixture = Fixture::with_commit();
         fixture.cut(2, 1);
         fixture.violates(NAME);
     }
@@ -119,15 +108,9 @@ mod tests {
     fn a_late_leader_may_drop_entries_that_a_later_term_has_committed() {
         for term in [1, 2] {
             let mut fixture = Fixture::new(5);
-            for node in 1..=4 {
-                fixture.append(node, 1, b"a");
-                fixture.sync(node);
-            }
+            fixture.store(&[1, 2, 3, 4], 1, b"a");
             fixture.leads(1, 2);
-            for node in 1..=3 {
-                fixture.append(node, 2, b"b");
-                fixture.sync(node);
-            }
+            fixture.store(&[1, 2, 3], 2, b"b");
             fixture.commit(1, 2, 7);
             fixture.change(4, |state| state.term = Term(term));
             fixture.cut(4, 1);
@@ -137,7 +120,7 @@ mod tests {
 
     #[test]
     fn replacing_a_committed_entry_is_found() {
-        let mut fixture = one_committed();
+        let mut fixture = Fixture::with_commit();
         fixture.replace(2, 1, 2, b"b");
         fixture.violates(NAME);
     }

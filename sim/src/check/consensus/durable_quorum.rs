@@ -55,10 +55,7 @@ mod tests {
     #[test]
     fn a_majority_of_disks_suffices_even_if_it_is_down() {
         let mut fixture = Fixture::new(3);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
+        fixture.store(&[1, 2], 1, b"a");
         fixture.crash(2);
         fixture.commit(1, 1, 7);
         fixture.clean();
@@ -68,8 +65,7 @@ mod tests {
     fn a_disk_that_was_synced_before_a_restart_counts() {
         let mut fixture = Fixture::new(3);
         fixture.append(1, 1, b"a");
-        fixture.append(2, 1, b"a");
-        fixture.sync(2);
+        fixture.store(&[2], 1, b"a");
         fixture.crash(2);
         fixture.replica(2).state.durable = driftless_core::Index(0);
         fixture.recover(2);
@@ -78,8 +74,7 @@ mod tests {
         fixture.clean();
         // The disk no longer counts once the entry has been replaced.
         fixture.append(1, 1, b"b");
-        fixture.append(2, 1, b"b");
-        fixture.sync(2);
+        fixture.store(&[2], 1, b"b");
         fixture.crash(2);
         fixture.replica(2).state.durable = driftless_core::Index(0);
         fixture.recover(2);

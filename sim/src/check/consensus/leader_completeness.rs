@@ -62,34 +62,23 @@ mod tests {
     use super::*;
     use crate::check::fixture::Fixture;
 
-    fn committed_by_one_and_two() -> Fixture {
-        let mut fixture = Fixture::new(3);
-        fixture.leads(1, 1);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
-        fixture.commit(1, 1, 7);
-        fixture
-    }
-
     #[test]
     fn a_leader_with_all_entries_is_fine() {
-        let mut fixture = committed_by_one_and_two();
+        let mut fixture = Fixture::with_commit();
         fixture.leads(2, 2);
         fixture.clean();
     }
 
     #[test]
     fn a_leader_with_too_few_entries_is_found() {
-        let mut fixture = committed_by_one_and_two();
+        let mut fixture = Fixture::with_commit();
         fixture.leads(3, 2);
         fixture.violates(NAME);
     }
 
     #[test]
     fn a_leader_with_other_entries_is_found() {
-        let mut fixture = committed_by_one_and_two();
+        let mut fixture = Fixture::with_commit();
         fixture.append(3, 2, b"b");
         fixture.leads(3, 3);
         fixture.violates(NAME);
@@ -99,10 +88,7 @@ mod tests {
     fn a_leader_of_an_older_term_may_come_late() {
         let mut fixture = Fixture::new(3);
         fixture.leads(1, 5);
-        for node in 1..=2 {
-            fixture.append(node, 5, b"a");
-            fixture.sync(node);
-        }
+        fixture.store(&[1, 2], 5, b"a");
         fixture.commit(1, 1, 7);
         fixture.leads(3, 4);
         fixture.clean();

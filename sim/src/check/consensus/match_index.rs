@@ -71,8 +71,7 @@ mod tests {
     #[test]
     fn a_match_that_is_true_is_fine() {
         let mut fixture = leader_with_two_followers();
-        fixture.append(2, 2, b"a");
-        fixture.sync(2);
+        fixture.store(&[2], 2, b"a");
         fixture.matches(1, &[(2, 1), (3, 0)]);
         fixture.clean();
     }
@@ -88,8 +87,7 @@ mod tests {
     #[test]
     fn a_match_of_other_entries_is_found() {
         let mut fixture = leader_with_two_followers();
-        fixture.append(3, 1, b"old");
-        fixture.sync(3);
+        fixture.store(&[3], 1, b"old");
         fixture.matches(1, &[(2, 0), (3, 1)]);
         fixture.violates(NAME);
     }

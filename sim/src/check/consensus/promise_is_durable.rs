@@ -423,8 +423,7 @@ mod tests {
     #[test]
     fn durable_entries_that_the_restart_does_not_show_are_found() {
         let mut fixture = Fixture::new(3);
-        fixture.append(1, 1, b"a");
-        fixture.sync(1);
+        fixture.store(&[1], 1, b"a");
         fixture.crash(1);
         fixture.replica(1).lose_from(1);
         fixture.recover(1);
@@ -450,8 +449,7 @@ mod tests {
     #[test]
     fn a_damaged_disk_may_lose_durable_entries() {
         let mut fixture = Fixture::new(3);
-        fixture.append(1, 1, b"a");
-        fixture.sync(1);
+        fixture.store(&[1], 1, b"a");
         fixture.crash(1);
         fixture.damage_disk(1);
         fixture.replica(1).lose_from(1);
@@ -463,8 +461,7 @@ mod tests {
     #[test]
     fn damage_that_is_not_noticed_is_found() {
         let mut fixture = Fixture::new(3);
-        fixture.append(1, 1, b"a");
-        fixture.sync(1);
+        fixture.store(&[1], 1, b"a");
         fixture.crash(1);
         fixture.damage_disk(1);
         fixture.replica(1).lose_from(1);
@@ -475,8 +472,7 @@ mod tests {
     #[test]
     fn reported_damage_without_a_fault_is_found() {
         let mut fixture = Fixture::new(3);
-        fixture.append(1, 1, b"a");
-        fixture.sync(1);
+        fixture.store(&[1], 1, b"a");
         fixture.crash(1);
         fixture.replica(1).state.damaged = true;
         fixture.recover(1);
@@ -486,8 +482,7 @@ mod tests {
     #[test]
     fn a_sync_credited_to_another_entry_is_found_by_a_sample() {
         let mut fixture = Fixture::new(3);
-        fixture.append(1, 1, b"a");
-        fixture.sync(1);
+        fixture.store(&[1], 1, b"a");
         fixture.sample(1);
         fixture.clean();
         fixture.replace(1, 1, 2, b"b");

@@ -77,41 +77,31 @@ mod tests {
     use super::*;
     use crate::check::fixture::Fixture;
 
-    fn two_with_an_entry() -> Fixture {
-        let mut fixture = Fixture::new(3);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
-        fixture.commit(1, 1, 77);
-        fixture
-    }
-
     #[test]
     fn equal_states_are_fine() {
-        let mut fixture = two_with_an_entry();
-        fixture.commit(2, 1, 77);
+        let mut fixture = Fixture::with_commit();
+        fixture.commit(2, 1, 7);
         fixture.clean();
     }
 
     #[test]
     fn different_states_are_found() {
-        let mut fixture = two_with_an_entry();
+        let mut fixture = Fixture::with_commit();
         fixture.commit(2, 1, 78);
         fixture.violates(NAME);
     }
 
     #[test]
     fn a_state_that_changes_by_itself_is_found() {
-        let mut fixture = two_with_an_entry();
+        let mut fixture = Fixture::with_commit();
         fixture.change(1, |state| state.digest = 76);
         fixture.violates(NAME);
     }
 
     #[test]
     fn a_recovered_replica_must_come_to_the_same_state() {
-        let mut fixture = two_with_an_entry();
-        for (index, digest) in [(Index(0), 0), (Index(1), 77)] {
+        let mut fixture = Fixture::with_commit();
+        for (index, digest) in [(Index(0), 0), (Index(1), 7)] {
             fixture.crash(1);
             let state = &mut fixture.replica(1).state;
             state.commit = index;

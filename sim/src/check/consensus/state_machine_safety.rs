@@ -53,24 +53,14 @@ mod tests {
 
     #[test]
     fn applying_what_is_committed_is_fine() {
-        let mut fixture = Fixture::new(3);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
-        fixture.commit(1, 1, 7);
+        let mut fixture = Fixture::with_commit();
         fixture.commit(2, 1, 7);
         fixture.clean();
     }
 
     #[test]
     fn applying_another_entry_is_found() {
-        let mut fixture = Fixture::new(3);
-        for node in 1..=2 {
-            fixture.append(node, 1, b"a");
-            fixture.sync(node);
-        }
-        fixture.commit(1, 1, 7);
+        let mut fixture = Fixture::with_commit();
         fixture.append(3, 2, b"b");
         fixture.commit(3, 1, 8);
         fixture.violates(NAME);

@@ -76,10 +76,7 @@ mod tests {
     #[test]
     fn a_power_cut_may_take_later_entries() {
         let mut fixture = begun();
-        for node in 1..=2 {
-            fixture.append(node, 2, b"c");
-            fixture.sync(node);
-        }
+        fixture.store(&[1, 2], 2, b"c");
         fixture.commit(1, 3, 8);
         for node in 1..=2 {
             fixture.crash(node);

@@ -12,6 +12,7 @@ use driftless_core::rng::Chance;
 use crate::check::as_modelled::searches;
 use crate::connections::Clients;
 use crate::connections::client::role;
+use crate::draw::pick;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
@@ -50,8 +51,7 @@ impl Workload for Searches {
         }
         self.aggregates.goes_on = clients.options.workload.goes_on;
         for tasks in [0; CLIENTS].into_iter().chain([role::RESTRICTED]) {
-            let client = clients.add_client();
-            clients.connections.start_listening(client);
+            let client = clients.add_listener();
             clients.connections[client].tasks |= tasks;
         }
     }
@@ -184,10 +184,6 @@ fn words(line: &str) -> Command {
 
 fn borrow(command: &Command) -> Vec<&[u8]> {
     command.iter().map(Vec::as_slice).collect()
-}
-
-fn pick<'a>(chance: &mut Chance, from: &[&'a str]) -> &'a str {
-    from[chance.index(from.len())]
 }
 
 /// Two small whole numbers, so that distances are exact and often tie.

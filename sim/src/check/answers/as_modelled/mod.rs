@@ -119,7 +119,7 @@ pub(crate) struct Reader {
 }
 
 /// The logs of all partitions with their models, and the clients.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct AsModelled {
     /// The partitions so far, each set with the moment at which the next one took over.
     partitionings: Vec<(Partitioning, Moment)>,
@@ -159,24 +159,9 @@ impl AsModelled {
         Self {
             partitionings: vec![(partitioning, Moment(u64::MAX))],
             logs: partitioning.each_partition().map(log).collect(),
-            sessions: BTreeMap::new(),
-            writes: Writes::default(),
-            scans: Scans::default(),
-            users: Users::default(),
-            logins: BTreeMap::new(),
-            waits: Waits::default(),
-            undecided: Vec::new(),
-            aborts: Vec::new(),
-            index_changes: Vec::new(),
-            cursors: aggregates::Cursors::default(),
-            missed: None,
-            unblocked_at: None,
             drift_ppm: 1_000_000,
             may_be_full: true,
-            has_eventual: false,
-            below_level_at: None,
-            has_risen: false,
-            has_split: false,
+            ..Self::default()
         }
     }
 
