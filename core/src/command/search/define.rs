@@ -185,3 +185,27 @@ fn check_size(catalog: &Catalog) -> Result<(), Refusal> {
 fn behind_name<'a>(args: &Args<'a>) -> Vec<&'a [u8]> {
     args.iter().skip(2).take(driftless_search::limits::DEFINITION_BYTES_MAX + 1).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a catalog may have these definitions. Each has one word, behind a length.
+    fn fits(indexes: usize, bytes: usize) -> bool {
+        let mut catalog = Catalog::default();
+        for number in 0..indexes {
+            let mut name = number.to_le_bytes().to_vec();
+            name.resize(bytes, 0);
+            catalog.add(StoredDefinition::new([&name[..]].into_iter()));
+        }
+        check_size(&catalog).is_ok()
+    }
+
+    #[test]
+    fn each_limit_of_the_catalog_holds_by_itself() {
+        assert!(fits(MOST_INDEXES, 8));
+        assert!(!fits(MOST_INDEXES + 1, 8));
+        assert!(fits(64, MOST_BYTES / 64 - 8));
+        assert!(!fits(64, MOST_BYTES / 64));
+    }
+}

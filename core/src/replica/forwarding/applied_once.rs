@@ -274,6 +274,7 @@ mod tests {
             assert_eq!(answers.judge(NODE, write), Verdict::Fresh);
             answers.record(NODE, write, b"+OK\r\n", Version(number));
         }
+        assert_eq!(answers.streams[&NODE].versions, [5, 6, 7, 8, 9].map(Version), "4 is settled");
         let mut buffer = Vec::new();
         answers.put(&mut buffer);
         let again = Answers::take(&mut Reader::new(&buffer)).expect("it was just written");
