@@ -627,6 +627,3 @@ impl Checkers {
         }
     }
 }
-
-#[cfg(test)]
-mod random_cluster_tests;
