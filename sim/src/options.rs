@@ -174,7 +174,7 @@ pub struct DiskSettings {
 }
 
 /// How clocks behave all the time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ClockSettings {
     /// The largest error of wall clocks at the start, in milliseconds.
     pub offset_ms: u64,
@@ -190,7 +190,7 @@ pub struct ClockSettings {
 }
 
 /// The workload of the clients.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Workload {
     /// Number of clients.
     pub clients: usize,
@@ -324,7 +324,7 @@ pub struct FaultSettings {
 }
 
 /// How long each phase of a run takes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Phases {
     /// Time without faults, at the start.
     pub warm_up: Time,
@@ -392,13 +392,7 @@ impl Options {
                 tearing: true,
                 keeps_unsynced: false,
             },
-            clocks: ClockSettings {
-                offset_ms: 0,
-                ppm: 0,
-                extreme: false,
-                fault_ppm: 0,
-                step_ms: 0,
-            },
+            clocks: ClockSettings::default(),
             turn_cost: 5_000,
             turn_bytes: 1_000_000,
             work_takes: 4 * MS,
@@ -408,14 +402,7 @@ impl Options {
                 warm_up: SECOND,
                 faults: 10 * SECOND,
                 settle: 60 * SECOND,
-                core_only: false,
-                lost_nodes: false,
-                broken_links: false,
-                restarts: false,
-                datagram_loss: false,
-                long_split: false,
-                restores_disk: false,
-                accepts_loss: false,
+                ..Phases::default()
             },
             recover_every: 64,
             trace: false,
@@ -458,49 +445,13 @@ impl Workload {
     /// No clients.
     pub(crate) fn none() -> Self {
         Self {
-            clients: 0,
             keys: 1,
             burst: 1,
             think: SECOND,
             reads: 50,
-            expiring: 0,
-            multi: 0,
-            users: 0,
-            permanent_keys: 0,
-            waits: 0,
-            transactions: 0,
-            crossing: 0,
-            splits_multi_key: false,
-            timers: false,
-            cluster_wide: false,
-            admins: false,
-            shortages: false,
-            whole_driver: false,
-            documents: false,
-            search: false,
-            ordered_names: false,
-            goes_on: false,
-            collections: 0,
-            watchers: 0,
-            subscribers: 0,
-            caches: 0,
-            backups: 0,
-            workers: 0,
-            stream: false,
-            scripts: 0,
-            journals: 0,
-            notices: false,
             value_bytes: 8,
-            large_bytes: 0,
-            roaming: 0,
-            in_cluster_mode: 0,
-            read_only: 0,
-            ack: Ack::Majority,
-            modelled: 0,
-            mixed_commands: false,
-            lost_answers: 0,
             patience: 8 * SECOND,
-            eventual: None,
+            ..Self::default()
         }
     }
 }

@@ -151,13 +151,14 @@ pub struct Settings {
 }
 
 /// When a write is answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Ack {
     /// Once the leader has it on disk, if its answer is always OK. It may be lost with the leader.
     /// So WAIT answers 0 on such a connection once any leader has changed. Other writes wait for a
     /// majority.
     Local,
     /// Once a majority has it on disk.
+    #[default]
     Majority,
     /// Once all voters have it on disk. It is refused while one of them is not heard. If one fails
     /// just then, the connection is closed. Commands that wait for an element need only a majority.

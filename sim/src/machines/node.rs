@@ -80,7 +80,7 @@ pub(crate) struct DiskFaults {
 }
 
 /// One engine of a node, with its disk and its inbox.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Thread {
     pub(crate) engine: Option<Engine>,
     pub(crate) disk: Disk,
@@ -238,30 +238,10 @@ impl Thread {
 
     pub(super) fn new(nodes: usize) -> Self {
         Self {
-            engine: None,
-            disk: Disk::default(),
-            worker: Worker::default(),
-            reader: Reader::default(),
-            inbox: VecDeque::new(),
-
-            sends: false,
-            secrets: VecDeque::new(),
-            work: Pools::default(),
-            stalled: VecDeque::new(),
             partial: vec![Vec::new(); nodes],
             tails: vec![Vec::new(); nodes],
-            busy_until: 0,
-            shared_sent: Vec::new(),
-            turn_planned: false,
-            wake: None,
             armed: NEVER,
-            armed_for: None,
-            turns: 0,
-            scans: Scans::default(),
-            idle_turns: 0,
-            index_memory: 0,
-            chain: Chain::default(),
-            pages: Vec::new(),
+            ..Self::default()
         }
     }
 
