@@ -44,8 +44,6 @@ crate::tally::counted! {
         EffectUnspecified,
         /// A write has named a watched or evicted key without changing it.
         VersionUnknown,
-        /// A transaction got nil, and has watched a key outside the keyspaces of the model.
-        WatchedAcross,
         /// A script may have reached the step limit or the memory limit.
         ScriptNearLimit,
         /// The model does not know a script, or whether each partition has it.

@@ -8,8 +8,6 @@ use driftless_core::{Key, Keyspace};
 use super::across::{Logs, have_batches_ended};
 use crate::check::model::database::Place;
 use crate::check::observe::Moment;
-use crate::excuse::Excuse;
-use crate::generate::KEYSPACES;
 
 /// A transaction that has got nil.
 #[derive(Debug)]
@@ -35,7 +33,6 @@ impl Abort {
                 .values()
                 .filter(|log| log.partitioning.is_some_and(|it| it.home_of(key) == log.id));
             homes.any(|log| log.may_have_changed(place, self.span[0]))
-                || Excuse::WatchedAcross.count_if(!KEYSPACES.contains(&place.0))
         };
         if self.watched.iter().any(has_changed) { Ok(()) } else { Err(self.complaint) }
     }
