@@ -80,6 +80,11 @@ impl Clients<'_> {
     /// The generated clients that are free act at once, about a quarter of them at this node.
     pub(crate) fn begin_rush(&mut self, node: usize) {
         let dice = self.machines.chances.plan.bits();
+        self.rush(node, dice);
+    }
+
+    /// The same with the dice of a workload.
+    pub(crate) fn rush(&mut self, node: usize, dice: u64) {
         let now = self.machines.now;
         for client in 0..self.connections.clients.len() {
             if self.connections.waits(client)

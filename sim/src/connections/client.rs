@@ -87,6 +87,8 @@ pub(crate) struct Client {
     pub(crate) answered_at: Time,
     /// The same for a write.
     pub(super) write_answered_at: Option<Time>,
+    /// Its last command, if that is a query which waits for EXEC.
+    pub(super) queued_query: Option<Vec<Vec<u8>>>,
     /// When it asked for its last backup.
     pub(crate) backup_since: Time,
     /// The last answer, for scenarios.

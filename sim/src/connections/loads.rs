@@ -16,7 +16,14 @@ impl Clients<'_> {
         let Some((engine, started)) = engine.zip(times.map(|it| it.started)) else { return };
         let is_reported = engine.ring().level() >= Level::RELEASE_0_8;
         for view in engine.finished().iter().filter_map(|id| engine.view(*id)) {
-            self.connections.loads.note((node, started), &view, is_reported, machines.now);
+            let committed = self.connections.model.committed(view.partition);
+            let committed = committed.filter(|_| self.connections.follows_logs);
+            self.connections.loads.note(
+                (node, started),
+                (&view, committed),
+                is_reported,
+                machines.now,
+            );
         }
     }
 

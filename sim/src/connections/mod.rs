@@ -22,8 +22,6 @@ mod situations;
 mod unchecked;
 mod unix_time;
 
-use std::collections::{BTreeSet, VecDeque};
-
 use driftless_core::placement::Placement;
 use driftless_core::{ClientId, Keyspace};
 
@@ -37,7 +35,7 @@ use crate::check::strictly_serializable::StrictlySerializable;
 use crate::check::victims::Victims;
 use crate::check::{Checkers, Moment, OperationId, Violation};
 use crate::connections::ambush::Ambush;
-use crate::connections::client::{Client, Hangup, Tag, role};
+use crate::connections::client::{Client, Hangup, Known, Tag, role};
 use crate::connections::commands::Generated;
 use crate::connections::features::Features;
 use crate::connections::scripted::Followed;

@@ -66,15 +66,24 @@ impl Clients<'_> {
 
     /// Checks the reply to a command on an index.
     fn check_search(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
-        let Some((spec, words)) = pending.sent.spec.zip(pending.sent.words.as_ref()) else {
+        let queued = self.connections[client].queued_query.take();
+        let Some(spec) = pending.sent.spec.filter(|_| self.connections.follows_logs) else {
             return;
         };
         let is_indexed = pending.uses.keyspaces().all(|it| it.0 == INDEXED);
-        if !spec.name.starts_with("ft.") || !is_indexed || !self.connections.follows_logs {
-            return;
-        }
-        // A query follows the earlier writes of its connection.
-        let written = self.connections[client].write_answered_at.filter(|_| !spec.has(flag::WRITE));
+        let (words, answer) =
+            match (&pending.sent.words, queued.zip(answer.strip_prefix(b"*1\r\n"))) {
+                // A transaction with only a query is judged as that query.
+                (_, Some(only)) if spec.name == "exec" => only,
+                (Some(words), _) if spec.name.starts_with("ft.") && is_indexed => {
+                    (words.clone(), answer)
+                }
+                _ => return,
+            };
+        self.connections[client].queued_query = (answer == b"+QUEUED\r\n").then(|| words.clone());
+        let is_batched = spec.has(flag::WRITE) || spec.name == "exec";
+        // Any other query follows the earlier writes of its connection.
+        let written = self.connections[client].write_answered_at.filter(|_| !is_batched);
         let began = written.unwrap_or(0).max(pending.since);
         let since = Moment(began.saturating_sub(self.staleness(client).unwrap_or_default().0));
         let verdict = self.connections.model.searched(Exchange {
@@ -82,9 +91,9 @@ impl Clients<'_> {
             user: self.connections.model.user_of(client),
             since,
             answered: Moment(self.machines.now),
-            words: words.clone(),
+            words,
             answer: answer.to_vec(),
-            is_write: spec.has(flag::WRITE),
+            is_batched,
         });
         self.report_finding(verdict);
     }

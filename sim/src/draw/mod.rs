@@ -139,7 +139,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     small::draw(&mut Chance::new(root, stream::SMALL), options);
     options.workload.whole_driver = Chance::new(root, stream::WHOLE_DRIVER).chance(1, 3);
     options.workload.documents =
-        Chance::new(root, stream::DOCUMENTS).chance(1, 3) && options.workload.modelled > 0;
+        Chance::new(root, stream::DOCUMENTS).chance(1, 2) && options.workload.modelled > 0;
     searches::draw(&mut Chance::new(root, stream::SEARCHES), options);
     options.workload.goes_on = Chance::new(root, stream::GOES_ON).chance(3, 4);
     let overlap = &mut Chance::new(root, stream::OVERLAP);

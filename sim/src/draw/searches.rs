@@ -5,15 +5,16 @@ use driftless_core::rng::Chance;
 use super::{let_reshard, pick};
 use crate::options::Options;
 
-/// A third of the seeds with modelled clients has each. Those in which the model owns all keys
-/// search twice as often, because only they flush keyspace 0 and evict any key.
+/// Of the seeds with modelled clients, a third has ordered names, and over half search. Those in
+/// which the model owns all keys search more often, because only they flush keyspace 0 and
+/// evict any key.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     if workload.modelled == 0 {
         return;
     }
     let is_ordered = chance.chance(1, 3);
-    let searches = chance.chance(1 + u64::from(workload.mixed_commands), 3);
+    let searches = chance.chance(1 + u64::from(workload.mixed_commands), 3) || chance.chance(1, 3);
     workload.ordered_names = is_ordered;
     workload.search = searches;
     if !searches {

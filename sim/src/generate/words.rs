@@ -228,6 +228,13 @@ impl<'a> Words<'a> {
             "ballast" => ballast(chance).into(),
             "apostrophe" => "'".into(),
             "tower" => ["[", "]"].map(|it| it.repeat(127)).concat().into(),
+            // Release 0.7 refuses that encoding.
+            "document_payload" if !self.generator.meets_0_7 && chance.chance(1, 2) => {
+                payload::seal(
+                    payload::IN_CBOR,
+                    &[pick(chance, &payload::CBOR).0.into(), Bytes::new()],
+                )
+            }
             "document_payload" => payload::encode(&Value::document(self.rule("whole").concat())),
             "digest" => format!("{:016x}", xxh3_64(pick(chance, &[b"0", b"1", b"a"]))).into(),
             "unix_millis" => self.moment().to_string().into(),

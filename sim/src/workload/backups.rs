@@ -11,6 +11,7 @@ use driftless_core::resp::{Value, decode};
 use driftless_core::store::{Store, Type};
 use driftless_core::{Key, Keyspace};
 
+use crate::check::as_modelled::observers::parts::{PageTime, Parts};
 use crate::check::eventual::EventualBackup;
 use crate::check::model::database::Database;
 use crate::check::one_moment::{self, Backup, OneMoment};
@@ -53,6 +54,7 @@ struct Reading {
     backup: Backup,
     /// The pages since the last whole key.
     pages: Store,
+    parts: Parts,
     keys: BTreeSet<(Keyspace, Vec<u8>)>,
     /// Its keys in the keyspaces of the model.
     modelled: Database,
@@ -74,8 +76,9 @@ pub(crate) enum BankAnswer {
 
 impl Reading {
     /// Takes the chunk of a page. `Err` describes a violation.
-    fn take(&mut self, chunk: &[u8]) -> Result<(), String> {
-        self.pages.load_chunk(chunk).map_err(|_| "a page of a backup is malformed")?;
+    fn take(&mut self, chunk: &[u8], time: PageTime) -> Result<(), String> {
+        let read = self.pages.load_chunk(chunk).and_then(|()| self.parts.read(chunk, time));
+        read.map_err(|_| "a page of a backup is malformed")?;
         if !self.pages.is_loaded() {
             return Ok(());
         }
@@ -85,6 +88,9 @@ impl Reading {
             pages.scan(keyspace, 0, usize::MAX, &mut |name, value| {
                 if !self.keys.insert((keyspace, name.to_vec())) {
                     outcome = Err(format!("a backup has {} twice", name.escape_ascii()));
+                }
+                if !self.parts.take(&(keyspace.0, name.to_vec()), value, time) {
+                    outcome = Err(format!("a backup has wrong parts of {}", name.escape_ascii()));
                 }
                 self.eventual.add(&pages, Key { keyspace, name });
                 self.crossing.add(name, value.content);
@@ -98,7 +104,8 @@ impl Reading {
         for (place, item) in as_modelled::keys_in(&pages, 0).iter() {
             self.modelled.put(place.clone(), Some(item.clone()));
         }
-        outcome
+        outcome?;
+        self.parts.is_empty().ok_or_else(|| "a backup has parts of a key that it lacks".into())
     }
 }
 
@@ -173,7 +180,7 @@ impl Workload for Backups {
                         ],
                     ) => {
                         clients.check_page_time(reading.begun[0], now - skew);
-                        reading.take(chunk)
+                        reading.take(chunk, (now, skew))
                     }
                     _ => Err("a client has got a page of no backup".into()),
                 }
@@ -277,24 +284,17 @@ impl Backups {
             }
             ["LINDEX", account, _] if account.starts_with(PREFIX) => BankAnswer::LastWrite,
             ["BACKUP", "BEGIN"] | ["BACKUP", "BEGIN", "EVENTUAL"] => {
-                // The reader of a backup knows no secret of the cluster.
-                let backup = self.one_moment.begin();
-                let pages = Store::new(0);
-                let modelled = Database::default();
-                let begun = [Moment(clients.machines.now); 2];
-                let keys = BTreeSet::new();
-                let crossing = BackedUp::default();
-                let eventual = EventualBackup::new(eventual_keyspaces(client, clients));
-                let is_eventual_only = words.len() > 2;
                 let reading = Reading {
-                    backup,
-                    pages,
-                    keys,
-                    modelled,
-                    crossing,
-                    eventual,
-                    is_eventual_only,
-                    begun,
+                    backup: self.one_moment.begin(),
+                    // The reader of a backup knows no secret of the cluster.
+                    pages: Store::new(0),
+                    parts: Parts::default(),
+                    keys: BTreeSet::new(),
+                    modelled: Database::default(),
+                    crossing: BackedUp::default(),
+                    eventual: EventualBackup::new(eventual_keyspaces(client, clients)),
+                    is_eventual_only: words.len() > 2,
+                    begun: [Moment(clients.machines.now); 2],
                 };
                 clients.connections[client].tasks |= role::BANKS;
                 self.bankers[client] = Some(Banker::Reader(Some(Box::new(reading))));

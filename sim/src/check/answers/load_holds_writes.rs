@@ -1,25 +1,33 @@
 //! **`LoadHoldsWrites`**: while the leader of a partition scans for an index that was complete
 //! before its process started, no client can write, and FT.INFO reports no count of that index.
 //!
+//! The model says which indexes exist, also before the leader has applied their definitions.
 //! A command counts only if the scan has gone on all the time since it was sent.
 //!
 //! Finds: `WritePassesIndexLoad`, `OldIndexSeemsNew`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use driftless_core::store::IndexState;
-use driftless_core::{Keyspace, PartitionId, ReplicaView, Role};
+use driftless_core::{PartitionId, ReplicaView, Role};
 
-use crate::queue::Time;
+use crate::check::model::database::indexes::place_of;
+use crate::check::model::database::{Bytes, Database, Item};
+use crate::queue::{MS, Time};
 
 /// The name in violations.
 pub(crate) const NAME: &str = "LoadHoldsWrites";
 
+/// A leader that commits nothing ends its hold after a while, so a scan counts from at most this
+/// long before its first commit.
+const BEFORE_COMMIT: Time = 200 * MS;
+
 /// The indexes that replicas build again.
 #[derive(Debug, Default)]
 pub(crate) struct Loads {
-    /// When each index was first complete in some replica.
-    complete: BTreeMap<(PartitionId, Vec<u8>), Time>,
+    /// When each index was first complete at a leader, and its definition in the model.
+    complete: BTreeMap<(PartitionId, Bytes), (Time, Rc<Item>)>,
     /// By node.
     replicas: BTreeMap<(usize, PartitionId), Load>,
     /// When a replica was last seen that may hold writes back.
@@ -30,8 +38,12 @@ pub(crate) struct Loads {
 #[derive(Debug, Default)]
 struct Load {
     started: Time,
-    /// Once it has caught up: its old indexes that are incomplete, and the digest of its catalog.
-    old: Option<(BTreeSet<Vec<u8>>, u128)>,
+    /// The indexes that it has completed, and whether any has not fitted.
+    completed: BTreeSet<Bytes>,
+    has_starved: bool,
+    /// The old indexes that it has not completed.
+    old: BTreeSet<Bytes>,
+    has_caught_up: bool,
     /// Since when it leads with such an index.
     leads_since: Option<Time>,
     may_hold: bool,
@@ -51,40 +63,43 @@ impl Loads {
     pub(crate) fn note(
         &mut self,
         (node, started): (usize, Time),
-        view: &ReplicaView<'_>,
+        (view, committed): (&ReplicaView<'_>, Option<&Database>),
         are_loads_reported: bool,
         now: Time,
     ) {
         let id = view.partition;
         let store = view.store();
         let names = |state| store.indexes().filter(move |it| it.state == state).map(|it| it.name);
-        for name in names(IndexState::Ready) {
-            self.complete.entry((id, name.to_vec())).or_insert(now);
-        }
+        let leads = view.role == Role::Leader;
+        // An index that is created again has another item.
+        let defined = |name: &[u8]| committed?.get(&place_of(name));
+        self.complete.retain(|(of, name), (_, item)| {
+            *of != id || defined(name).is_some_and(|it| Rc::ptr_eq(it, item))
+        });
         let load = self.replicas.entry((node, id)).or_default();
         if load.started != started {
             *load = Load { started, ..Load::default() };
         }
-        let catalog = store.digest_of(Keyspace::SCRIPTS);
-        let building: BTreeSet<_> = names(IndexState::Building).map(<[u8]>::to_vec).collect();
-        // Before it has a leader, a replica applies entries of its old term.
-        let has_caught_up = view.has_caught_up() && view.leader.is_some();
-        if names(IndexState::OutOfMemory).next().is_some() {
-            load.old = Some((BTreeSet::new(), catalog));
-        } else if has_caught_up && load.old.is_none() {
-            let was_complete = |name: &&Vec<u8>| {
-                self.complete.get(&(id, (*name).clone())).is_some_and(|at| *at < started)
-            };
-            load.old = Some((building.iter().filter(was_complete).cloned().collect(), catalog));
+        for name in names(IndexState::Ready) {
+            load.completed.insert(name.to_vec());
+            if let Some(item) = defined(name).filter(|_| leads) {
+                self.complete.entry((id, name.to_vec())).or_insert_with(|| (now, item.clone()));
+            }
         }
-        if let Some((old, known)) = &mut load.old {
-            old.retain(|name| building.contains(name) && *known == catalog);
-        }
-        let leads = view.role == Role::Leader;
-        let scans = leads && load.old.as_ref().is_some_and(|(old, _)| !old.is_empty());
-        load.leads_since = scans.then(|| load.leads_since.unwrap_or(now));
+        load.has_starved |= names(IndexState::OutOfMemory).next().is_some();
+        let old = self.complete.iter().filter(|((of, _), (at, _))| *of == id && *at < started);
+        load.old = old
+            .map(|((_, name), _)| name)
+            .filter(|it| !load.completed.contains(*it))
+            .cloned()
+            .collect();
+        let since =
+            load.leads_since.filter(|since| load.has_caught_up || now < since + BEFORE_COMMIT);
+        let scans = leads && !load.has_starved && !load.old.is_empty();
+        load.leads_since = scans.then(|| since.unwrap_or(now));
+        load.has_caught_up = view.has_caught_up();
 
-        let is_behind = !building.is_empty() || !view.has_caught_up();
+        let is_behind = names(IndexState::Building).next().is_some() || !view.has_caught_up();
         let may_hold = is_behind && (leads || view.leader.is_none() || !are_loads_reported);
         if std::mem::replace(&mut load.may_hold, may_hold) || may_hold {
             self.last_hold = Some(now);
@@ -94,8 +109,7 @@ impl Loads {
     /// The leaders that scanned when they were last seen.
     pub(crate) fn scans(&self) -> impl Iterator<Item = Scan<'_>> {
         self.replicas.iter().filter_map(|(&(node, partition), load)| {
-            let (names, _) = load.old.as_ref()?;
-            Some(Scan { node, partition, since: load.leads_since?, names })
+            Some(Scan { node, partition, since: load.leads_since?, names: &load.old })
         })
     }
 

@@ -5,20 +5,27 @@ use std::collections::BTreeMap;
 use driftless_core::resp::{Value, decode};
 use driftless_core::rng::Chance;
 
-use super::queries::{NAMES, filter};
-use super::{About, blob, pick, vector, words};
+use super::queries::{NAMES, Question};
+use super::{About, pick, words};
+use crate::check::model::search::meanings::EXPRESSIONS;
+use crate::check::model::search::vectors::Shape;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 use crate::queue::MS;
 
-const REDUCERS: [&str; 7] = [
+const REDUCERS: [&str; 12] = [
     "COUNT 0",
     "SUM 1 @n",
     "MIN 1 @n",
     "MAX 1 @n",
+    "AVG 1 @n",
+    "STDDEV 1 @n",
+    "QUANTILE 2 @n 0.5",
     "COUNT_DISTINCT 1 @w",
     "TOLIST 1 @__key",
+    "TOLIST 1 @w",
     "FIRST_VALUE 1 @w",
+    "FIRST_VALUE 4 @__key BY @n DESC",
 ];
 const LIMITS: [&str; 5] = ["LIMIT 0 100", "LIMIT 0 100", "LIMIT 0 2", "LIMIT 1 3", "LIMIT 0 0"];
 
@@ -29,7 +36,6 @@ pub(super) struct Aggregates {
     open: BTreeMap<usize, Cursor>,
     /// The last one that was read to its end, deleted or refused. Any client may try it again.
     ended: Option<Cursor>,
-    pub(super) goes_on: bool,
 }
 
 /// A cursor as a command on it has found it.
@@ -60,10 +66,10 @@ impl Aggregates {
     pub(super) fn draw(
         &mut self,
         (client, now): (usize, Visit),
-        index: usize,
+        (index, shape): (usize, Shape),
         chance: &mut Chance,
     ) -> Option<(About, Command)> {
-        let again = || self.ended.filter(|_| self.goes_on && chance.chance(1, 12));
+        let again = || self.ended.filter(|_| chance.chance(1, 12));
         if let Some(mut cursor) = self.open.remove(&client).or_else(again) {
             let Cursor { index, id, idle_ms, sent, answered, .. } = cursor;
             cursor.is_gone |= now.run != answered.run || now.mono > answered.mono + idle_ms * MS;
@@ -71,7 +77,7 @@ impl Aggregates {
             cursor.sent = now.mono;
             let action = if chance.chance(1, 12) { "DEL" } else { "READ" };
             let mut line = format!("FT.CURSOR {action} {} {id}", NAMES[index]);
-            if action == "READ" && self.goes_on && chance.chance(1, 4) {
+            if action == "READ" && chance.chance(1, 4) {
                 cursor.rows = 1 + chance.index(3);
                 line = format!("{line} COUNT {}", cursor.rows);
             }
@@ -80,7 +86,7 @@ impl Aggregates {
         let index = if chance.chance(1, 4) { NAMES.len() - 1 } else { index };
         let command = match chance.index(20) {
             0 => words(&format!("FT.TAGVALS {} t", NAMES[index])),
-            1..6 => aggregate(NAMES[index], self.goes_on, chance),
+            1..9 => aggregate(NAMES[index], shape, chance),
             _ => return None,
         };
         let option = |name: &str| {
@@ -100,6 +106,13 @@ impl Aggregates {
         Some((About(index, Some(cursor)), command))
     }
 
+    /// A read of some open cursor by another user, who must not get its rows.
+    pub(super) fn of_stranger(&self) -> Option<(About, Command)> {
+        let cursor @ Cursor { index, id, .. } = *self.open.values().next()?;
+        let about = About(index, Some(Cursor { id: 0, is_gone: true, ..cursor }));
+        Some((about, words(&format!("FT.CURSOR READ {} {id}", NAMES[index]))))
+    }
+
     /// Judges when a cursor ends, and the size of a page. `Err` says what is wrong.
     pub(super) fn replied(
         &mut self,
@@ -112,7 +125,7 @@ impl Aggregates {
             return Err("a cursor ends before its last page, and before its MAXIDLE");
         }
         if cursor.is_gone && !reply.starts_with(b"-") {
-            return Err("a cursor is still there after its end, or at another node");
+            return Err("a cursor is there after its end, at another node, or for another user");
         }
         if let Ok(Some((Value::Array(mut parts), _))) = decode(reply)
             && let Some(Value::Array(page)) = parts.next()
@@ -134,41 +147,46 @@ impl Aggregates {
     }
 }
 
-fn aggregate(name: &str, goes_on: bool, chance: &mut Chance) -> Command {
-    let is_knn = chance.chance(1, 6);
-    let mut text =
-        if chance.chance(2, 3) { "*".into() } else { format!("({})", filter(chance, 1)) };
+fn aggregate(name: &str, shape: Shape, chance: &mut Chance) -> Command {
+    let question = Question::draw(pick(chance, &[None, None, Some(1)]), shape, chance);
     // A null in a document is left out of a hit but not out of a row, so `t` is not loaded.
-    let mut line = String::from(if is_knn { "LOAD 4 n w d __key" } else { "LOAD 3 n w __key" });
-    let mut add = |chance: &mut Chance, stages: &[&str]| {
-        let stage = pick(chance, stages);
-        line.extend([" ", stage].into_iter().filter(|_| !stage.is_empty()));
-        !stage.is_empty()
+    let load = if question.is_knn { "LOAD 4 n w d __key" } else { "LOAD 3 n w __key" };
+    let mut stages = match chance.index(10) {
+        0 => format!("LOAD * {}", pick(chance, &LIMITS)),
+        1..4 => format!("{load} {}", on_rows(chance)),
+        _ => format!("{} {} {}", pick(chance, &[load, ""]), on_rows(chance), reduction(chance)),
     };
-    add(chance, &["", "", "FILTER exists(@w)", "FILTER exists(@n) APPLY @n*2 AS n"]);
-    let is_sorted = add(chance, &["", "", "SORTBY 2 @n ASC", "SORTBY 2 @w DESC"]);
-    if is_sorted && goes_on && chance.chance(1, 3) {
-        add(chance, &["", "MAX 3"]);
-    } else if is_sorted || chance.chance(1, 6) {
-        add(chance, &LIMITS);
+    if chance.chance(1, 2) {
+        let idle = pick(chance, &["", "MAXIDLE 1", "MAXIDLE 40", "MAXIDLE 120", "MAXIDLE 400"]);
+        stages = format!("{stages} WITHCURSOR COUNT {} {idle}", pick(chance, &[1, 2, 8]));
     }
-    if add(chance, &["", "GROUPBY 0", "GROUPBY 1 @w", "GROUPBY 1 @n", "GROUPBY 2 @w @n"]) {
-        add(chance, &["REDUCE COUNT 0 AS count REDUCE"]);
-        add(chance, &REDUCERS);
-        add(chance, &["AS other"]);
-        if add(chance, &["", "SORTBY 2 @count DESC"]) {
-            add(chance, &LIMITS);
-        }
-        add(chance, &["", "", "APPLY @count*2 AS twice", "GROUPBY 1 @count REDUCE COUNT 0 AS all"]);
-    }
-    if add(chance, &["", "", "WITHCURSOR COUNT 1", "WITHCURSOR COUNT 2"]) && goes_on {
-        add(chance, &["", "MAXIDLE 1", "MAXIDLE 40", "MAXIDLE 120", "MAXIDLE 400"]);
-    }
-    let mut options = words(&format!("{line} DIALECT 2"));
-    if is_knn {
-        text = format!("{text}=>[KNN {} @v $from AS d]", chance.between(1, 5));
-        options.extend(words("PARAMS 2 from"));
-        options.push(blob(vector(chance)));
-    }
-    [words(&format!("FT.AGGREGATE {name}")), vec![text.into()], options].concat()
+    question.into_command(&format!("FT.AGGREGATE {name}"), &stages)
+}
+
+/// Stages that filter, change and order the rows of documents.
+fn on_rows(chance: &mut Chance) -> String {
+    let formula =
+        format!("FILTER exists(@n)&&exists(@w) APPLY {} AS w", pick(chance, &EXPRESSIONS).0);
+    let filter = pick(chance, &["", "", &formula, "FILTER exists(@n) APPLY @n*2 AS n"]);
+    let order = pick(chance, &["", "", "SORTBY 2 @n ASC", "SORTBY 4 @w DESC @n ASC"]);
+    let limit = match chance.index(6) {
+        0 | 1 if !order.is_empty() => pick(chance, &["", "MAX 3"]),
+        dice if dice == 0 || !order.is_empty() => pick(chance, &LIMITS),
+        _ => "",
+    };
+    format!("{filter} {order} {limit}")
+}
+
+/// A GROUPBY, and stages on its rows.
+fn reduction(chance: &mut Chance) -> String {
+    let keys = pick(chance, &["0", "1 @w", "1 @n", "2 @w @n"]);
+    let other = format!("REDUCE {} AS other", pick(chance, &REDUCERS));
+    let other = pick(chance, &["", &other, &other, &other]);
+    let order = format!("SORTBY 2 @count DESC {}", pick(chance, &LIMITS));
+    let order = pick(chance, &["", &order]);
+    let last = pick(
+        chance,
+        &["", "", "APPLY @count*2 AS twice", "GROUPBY 1 @count REDUCE COUNT 0 AS all"],
+    );
+    format!("GROUPBY {keys} REDUCE COUNT 0 AS count {other} {order} {last}")
 }

@@ -4,13 +4,14 @@ use driftless_core::rng::Chance;
 
 use super::queries::{self, INDEXES};
 use super::{pick, words};
+use crate::check::model::search::vectors::Shape;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 
 /// An index may hide the last one.
 const ALIASES: [&str; 5] = ["live", "live", "live", "next", INDEXES[2]];
 
-pub(super) fn draw(chance: &mut Chance) -> Command {
+pub(super) fn draw(shape: Shape, chance: &mut Chance) -> Command {
     let alias = pick(chance, &ALIASES);
     let index = pick(chance, &INDEXES);
     let either = pick(chance, &[alias, index]);
@@ -30,6 +31,6 @@ pub(super) fn draw(chance: &mut Chance) -> Command {
             let range = format!("@m:[{} 3]", chance.up_to(2)).into();
             [words(&format!("FT.SEARCH {either}")), vec![range], words("SORTBY m")].concat()
         }
-        _ => queries::search(alias, chance),
+        _ => queries::search(alias, shape, chance),
     }
 }

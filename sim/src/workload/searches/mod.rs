@@ -10,6 +10,7 @@ use driftless_core::ring::Level;
 use driftless_core::rng::Chance;
 
 use crate::check::as_modelled::searches;
+use crate::check::model::search::vectors::Shape;
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::draw::pick;
@@ -49,7 +50,6 @@ impl Workload for Searches {
         if !clients.options.workload.search {
             return;
         }
-        self.aggregates.goes_on = clients.options.workload.goes_on;
         for tasks in [0; CLIENTS].into_iter().chain([role::RESTRICTED]) {
             let client = clients.add_listener();
             clients.connections[client].tasks |= tasks;
@@ -97,7 +97,7 @@ impl Workload for Searches {
 }
 
 impl Searches {
-    /// Moves or uses an alias, as a user who lacks the rights on some indexes.
+    /// Moves or uses an alias, or reads a cursor, as a user who lacks the rights on some indexes.
     fn send_restricted(&mut self, client: usize, clients: &mut Clients<'_>) {
         if !is_upgraded(clients.connections[client].node, clients) {
             return;
@@ -108,13 +108,20 @@ impl Searches {
             }
             return;
         }
-        let command = changes::draw(&mut clients.machines.chances.workload);
+        let chance = &mut clients.machines.chances.workload;
+        let is_logged_in = clients.connections.model.user_of(client).is_some();
+        if let Some((about, read)) =
+            self.aggregates.of_stranger().filter(|_| is_logged_in && chance.chance(1, 4))
+        {
+            return clients.send_unrecorded(client, &borrow(&read), about);
+        }
+        let command = changes::draw(Writer::new(clients.options).shape, chance);
         clients.send_untagged(client, &borrow(&command));
     }
 
     /// Sends some writes, and often a command on an index right behind them.
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let writer = Writer::new(clients.options);
+        let writer @ Writer { shape, .. } = Writer::new(clients.options);
         let is_upgraded = is_upgraded(clients.connections[client].node, clients);
         // The leader chooses the rules of a write by its own ring, and the model knows the newest.
         let has_patterns = all_are_upgraded(clients);
@@ -131,14 +138,25 @@ impl Searches {
             writes.extend(self.created[index].clone());
         }
         let may_aggregate = is_upgraded && self.exists[index];
-        let (about, last) = match may_aggregate.then(|| self.aggregates.draw(visit, index, chance))
-        {
-            Some(Some((about, command))) => (about, Some(command)),
-            _ => (About(index, None), chance.chance(3, 4).then(|| self.on_index(index, chance))),
-        };
+        let (about, last) =
+            match may_aggregate.then(|| self.aggregates.draw(visit, (index, shape), chance)) {
+                Some(Some((about, command))) => (about, Some(command)),
+                _ => (
+                    About(index, None),
+                    chance.chance(3, 4).then(|| self.on_index(index, shape, chance)),
+                ),
+            };
         // The reply to such a command does not show whether an index of its own name exists.
-        let changing = (is_upgraded && chance.chance(1, 2)).then(|| changes::draw(chance));
-        for command in writes.iter().chain(&changing) {
+        writes.extend((is_upgraded && chance.chance(1, 2)).then(|| changes::draw(shape, chance)));
+        if is_upgraded && chance.chance(1, 10) {
+            writes.extend([
+                words("MULTI"),
+                queries::search(pick(chance, &NAMES), shape, chance),
+                words("EXEC"),
+            ]);
+        }
+        let rush = chance.chance(1, 16).then(|| chance.bits());
+        for command in &writes {
             clients.send_untagged(client, &borrow(command));
         }
         match last {
@@ -146,19 +164,23 @@ impl Searches {
             Some(command) => clients.send_unrecorded(client, &borrow(&command), about),
             None => {}
         }
+        // A query takes several round trips, and the other clients act between those.
+        if let Some(dice) = rush {
+            clients.rush(clients.connections[client].node, dice);
+        }
     }
 
-    fn on_index(&mut self, index: usize, chance: &mut Chance) -> Command {
+    fn on_index(&mut self, index: usize, shape: Shape, chance: &mut Chance) -> Command {
         let name = INDEXES[index];
         match chance.index(60) {
             dice if dice == 0 || dice < 40 && !self.exists[index] => {
-                self.created[index].insert(queries::create(name, chance)).clone()
+                self.created[index].insert(queries::create(name, shape, chance)).clone()
             }
             1 | 2 => words(&format!("FT.DROPINDEX {name}")),
             3 => words(&format!("FT.DROPINDEX {name} DD")),
             4 | 5 => words("FT._LIST"),
             6..12 => words(&format!("FT.INFO {name}")),
-            _ => queries::search(name, chance),
+            _ => queries::search(name, shape, chance),
         }
     }
 }
@@ -179,7 +201,7 @@ fn visit_of(client: usize, clients: &Clients<'_>) -> Visit {
 }
 
 fn words(line: &str) -> Command {
-    line.split(' ').map(Vec::from).collect()
+    line.split_whitespace().map(Vec::from).collect()
 }
 
 fn borrow(command: &Command) -> Vec<&[u8]> {
@@ -189,8 +211,4 @@ fn borrow(command: &Command) -> Vec<&[u8]> {
 /// Two small whole numbers, so that distances are exact and often tie.
 fn vector(chance: &mut Chance) -> [u8; 2] {
     [chance.index(4) as u8, chance.index(4) as u8]
-}
-
-fn blob(vector: [u8; 2]) -> Vec<u8> {
-    vector.into_iter().flat_map(|it| f32::from(it).to_le_bytes()).collect()
 }

@@ -2,7 +2,9 @@
 
 use driftless_core::rng::Chance;
 
-use super::{blob, pick, vector, words};
+use super::{pick, vector, words};
+use crate::check::model::search::meanings::FORMS;
+use crate::check::model::search::vectors::Shape;
 use crate::generate::Command;
 use crate::machines::chances::Indices as _;
 
@@ -11,51 +13,82 @@ pub(super) const INDEXES: [&str; 3] = ["hashes", "trees", "either"];
 /// The same, and then an alias.
 pub(super) const NAMES: [&str; 4] = [INDEXES[0], INDEXES[1], INDEXES[2], "live"];
 
-pub(super) fn create(name: &str, chance: &mut Chance) -> Command {
+/// The text of a query, and the options that it needs.
+pub(super) struct Question {
+    text: String,
+    options: Command,
+    pub(super) is_knn: bool,
+}
+
+pub(super) fn create(name: &str, shape: Shape, chance: &mut Chance) -> Command {
     let is_on_json = name == INDEXES[1] || name == INDEXES[2] && chance.chance(1, 2);
     let prefixes = pick(chance, &["1 doc:", "1 doc:", "1 doc:a", "2 doc:b doc:a{x}"]);
+    let stop_words = pick(chance, &["", "", "STOPWORDS 2 the reed"]);
     let numeric = pick(chance, &["NUMERIC", "NUMERIC SORTABLE"]);
+    let stems = pick(chance, &["", "NOSTEM"]);
+    let text =
+        format!("TEXT {stems} INDEXMISSING {}", pick(chance, &["", "SORTABLE", "SORTABLE UNF"]));
     let algorithm = pick(chance, &["FLAT", "HNSW"]);
-    let vector = format!("VECTOR {algorithm} 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2");
-    let mut fields = vec![("t", "TAG"), ("n", numeric), ("w", "TEXT NOSTEM"), ("v", &vector)];
+    let metric = pick(chance, &["L2", "IP"]);
+    let Shape { element: (element, ..), dimensions } = shape;
+    let vector =
+        format!("VECTOR {algorithm} 6 TYPE {element} DIM {dimensions} DISTANCE_METRIC {metric}");
+    let mut fields = vec![("t", "TAG"), ("n", numeric), ("w", &text), ("v", &vector)];
     // A cluster below the level of release 0.8 refuses this field.
     fields.extend(chance.chance(2, 3).then_some(("g", "GEO")));
     let schema = fields.into_iter().map(|(field, kind)| {
         if is_on_json { format!("$.{field} AS {field} {kind}") } else { format!("{field} {kind}") }
     });
-    let schema: Vec<_> = schema.collect();
-    let on = if is_on_json { "JSON" } else { "HASH" };
-    words(&format!("FT.CREATE {name} ON {on} PREFIX {prefixes} SCHEMA {}", schema.join(" ")))
+    let schema = schema.collect::<Vec<_>>().join(" ");
+    // The tags are a second text too.
+    let [on, tags] = if is_on_json { ["JSON", "$.t"] } else { ["HASH", "t"] };
+    words(&format!(
+        "FT.CREATE {name} ON {on} PREFIX {prefixes} {stop_words} SCHEMA {schema} {tags} AS u TEXT"
+    ))
 }
 
-pub(super) fn search(name: &str, chance: &mut Chance) -> Command {
-    let is_knn = chance.chance(1, 5);
-    let mut text =
-        if chance.chance(1, 3) { "*".into() } else { format!("({})", filter(chance, 2)) };
+pub(super) fn search(name: &str, shape: Shape, chance: &mut Chance) -> Command {
+    let question = Question::draw(pick(chance, &[None, Some(1), Some(2)]), shape, chance);
+    let is_knn = question.is_knn;
     let order = match chance.index(3) {
         0 => "",
         1 if is_knn => pick(chance, &["SORTBY d", "SORTBY d DESC"]),
-        _ => pick(chance, &["SORTBY n", "SORTBY n ASC", "SORTBY n DESC"]),
+        _ => pick(chance, &["SORTBY n", "SORTBY n DESC", "SORTBY w ASC", "SORTBY w DESC"]),
     };
     // The model has no scores, so a page that they order has all hits or none.
-    let limit = if order.is_empty() && !is_knn && text != "*" {
+    let limit = if order.is_empty() && !is_knn && question.text != "*" {
         pick(chance, &["LIMIT 0 100", "LIMIT 0 100", "LIMIT 0 0"])
     } else {
         pick(chance, &["", "LIMIT 0 100", "LIMIT 0 2", "LIMIT 1 3", "LIMIT 3 1"])
     };
     let contents = pick(chance, &["", "", "NOCONTENT", "RETURN 1 n", "RETURN 2 w t"]);
-    let mut options = words(&format!("{contents} {order} {limit} DIALECT 2"));
-    options.retain(|word| !word.is_empty());
-    if is_knn {
-        text = format!("{text}=>[KNN {} @v $from AS d]", chance.between(1, 5));
-        options.extend(words("PARAMS 2 from"));
-        options.push(blob(vector(chance)));
-    }
-    [words(&format!("FT.SEARCH {name}")), vec![text.into()], options].concat()
+    question.into_command(&format!("FT.SEARCH {name}"), &format!("{contents} {order} {limit}"))
 }
 
-pub(super) fn filter(chance: &mut Chance, depth: usize) -> String {
-    match chance.index(if depth == 0 { 3 } else { 7 }) {
+impl Question {
+    /// Without the `depth` of a filter, all keys match.
+    pub(super) fn draw(depth: Option<usize>, shape: Shape, chance: &mut Chance) -> Self {
+        let dialect = pick(chance, &[1, 2, 2]);
+        let mut text = depth.map_or("*".into(), |it| format!("({})", filter(chance, it, dialect)));
+        let is_knn = dialect == 2 && chance.chance(1, 3);
+        if is_knn {
+            text = format!("{text}=>[KNN {} @v $from AS d]", chance.between(1, 5));
+        }
+        let mut options = words(pick(chance, &["", "", "DIALECT 1 VERBATIM"]));
+        if dialect == 2 {
+            options = [words("DIALECT 2 PARAMS 2 from"), vec![shape.blob(vector(chance))]].concat();
+        }
+        Self { text, options, is_knn }
+    }
+
+    pub(super) fn into_command(self, before: &str, after: &str) -> Command {
+        [words(before), vec![self.text.into()], words(after), self.options].concat()
+    }
+}
+
+fn filter(chance: &mut Chance, depth: usize, dialect: usize) -> String {
+    let part = |chance: &mut Chance| filter(chance, depth - 1, dialect);
+    match chance.index(if depth == 0 { 4 } else { 8 }) {
         0 => format!("@t:{{{}}}", pick(chance, &["x", "y", "Z", "x|y", "y | z"])),
         1 if chance.chance(1, 3) => {
             let [east, north] = vector(chance);
@@ -66,13 +99,22 @@ pub(super) fn filter(chance: &mut Chance, depth: usize) -> String {
             format!("@n:[{from} {}]", pick(chance, &["+inf", "2", "(2", "3", "(4"]))
         }
         2 => {
-            let words = ["red", "rose", "blue", "re*", "ro*", "%rod%", "%%bleu%%"];
+            let words = ["red", "rose", "roses", "re*", "*se", "*oa*", "%rod%", "%%bleu%%"];
             let phrases = [r#""red rose""#, r#""rose red""#, r#""the red""#, r#""the""#];
             let field = pick(chance, &["", "@w:"]);
             format!("{field}{}", pick(chance, &[&words[..], &phrases].concat()))
         }
-        3 => format!("-({})", filter(chance, depth - 1)),
-        4 => format!("({}) ({})", filter(chance, depth - 1), filter(chance, depth - 1)),
-        _ => format!("({})|({})", filter(chance, depth - 1), filter(chance, depth - 1)),
+        3 if dialect == 2 && chance.chance(1, 3) => pick(
+            chance,
+            &["ismissing(@w)", "@v:[VECTOR_RANGE 1 $from]", "@v:[VECTOR_RANGE 40 $from]"],
+        )
+        .into(),
+        3 => {
+            let forms: Vec<_> = FORMS.iter().filter(|it| it.1.contains(&dialect)).collect();
+            pick(chance, &forms).0.into()
+        }
+        4 => format!("-({})", part(chance)),
+        5 => format!("({}) ({})", part(chance), part(chance)),
+        _ => format!("({})|({})", part(chance), part(chance)),
     }
 }

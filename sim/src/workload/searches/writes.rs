@@ -2,8 +2,9 @@
 
 use driftless_core::rng::Chance;
 
-use super::{blob, pick, vector, words};
+use super::{pick, vector, words};
 use crate::check::model::database::indexes::SEARCHED;
+use crate::check::model::search::vectors::{ELEMENTS, Shape};
 use crate::generate::body::{BODIES, Ending};
 use crate::generate::{Command, ballast, script};
 use crate::machines::chances::Indices as _;
@@ -11,8 +12,14 @@ use crate::options::Options;
 use crate::workload::modelled::MOST_STEPS;
 
 const HASH_TAGS: [&str; 4] = ["x", "y", "z", "w"];
-const TEXTS: [&str; 6] =
-    ["red", "Red rose", "rose, the red", "blue reed", "red blue rose", "rose rose road"];
+const TEXTS: [&str; 6] = [
+    "red",
+    "Red rose",
+    "rose, the red",
+    "blue reed",
+    "red blue rose",
+    "rose rose roads, red roses",
+];
 const POINTS: [&str; 6] = ["0,0", "0,1", "1,1", "2,1", "2,3", "3,2"];
 const NUMBERS: [&str; 8] = ["0", "1", "1", "2", "2", "3", "-1", "2.5"];
 
@@ -30,8 +37,7 @@ pub(super) struct Writer {
     may_loop: bool,
     /// Whether no other client counts on the keys of keyspace 0.
     pub(super) may_flush: bool,
-    /// Whether documents may be large, and get edits of all kinds.
-    edits: bool,
+    pub(super) shape: Shape,
 }
 
 /// The keys of one command or transaction.
@@ -44,11 +50,10 @@ struct Keys {
 impl Writer {
     pub(super) fn new(options: &Options) -> Self {
         let may_loop = options.limits.script_steps <= MOST_STEPS;
-        Self {
-            may_loop,
-            may_flush: options.workload.mixed_commands,
-            edits: options.workload.goes_on,
-        }
+        // An index keeps only a sketch of a vector with more than 32 elements.
+        let dimensions = if (options.seed / 6).is_multiple_of(2) { 2 } else { 40 };
+        let shape = Shape { element: ELEMENTS[(options.seed % 6) as usize], dimensions };
+        Self { may_loop, may_flush: options.workload.mixed_commands, shape }
     }
 
     /// A write, a script or a transaction.
@@ -78,15 +83,18 @@ impl Writer {
         let any = keys.any(chance);
         let field = pick(chance, &["t", "n", "w", "v"]);
         let ttl = pick(chance, &["1", "20", "100", "400", "3000"]);
-        if self.edits && chance.chance(1, 3) {
+        if chance.chance(1, 3) {
             let edit = pick(chance, &EDITS.split(';').collect::<Vec<_>>()).trim_start();
             let (name, arguments) = edit.split_once(' ').expect("it has a path");
             let large = format!(r#"{{"pad":[{}]}}"#, ballast(chance));
             return words(&format!("JSON.{name} {tree} {}", arguments.replace("PAD", &large)));
         }
         let line = match chance.index(40) {
-            0..10 => return [words(&format!("HSET {hash}")), fields(chance)].concat(),
-            10..19 => return [words(&format!("JSON.SET {tree} $")), vec![json(chance)]].concat(),
+            0..10 => return [words(&format!("HSET {hash}")), fields(self.shape, chance)].concat(),
+            10..19 => {
+                return [words(&format!("JSON.SET {tree} $")), vec![json(self.shape, chance)]]
+                    .concat();
+            }
             19 => format!("HDEL {hash} {field}"),
             20 | 21 => format!("HINCRBY {hash} n {}", pick(chance, &["1", "-1"])),
             22..25 => format!("HPEXPIRE {hash} {ttl} FIELDS 1 {field}"),
@@ -109,7 +117,9 @@ impl Keys {
     /// A name that usually holds a hash, for `h`, or else a document.
     fn of_kind(self, kind: &str, chance: &mut Chance) -> String {
         let hash_tag = self.hash_tag.unwrap_or_else(|| pick(chance, &HASH_TAGS));
-        format!("{SEARCHED}{}{{{hash_tag}}}{kind}", pick(chance, &["a", "b"]))
+        // Writes meet on the first two, and the others make the index larger.
+        let start = pick(chance, &["a", "b", "a", "b", "a", "b", "a1", "b1", "a2", "b2"]);
+        format!("{SEARCHED}{start}{{{hash_tag}}}{kind}")
     }
 
     fn any(self, chance: &mut Chance) -> String {
@@ -129,9 +139,9 @@ pub(super) fn with_pattern(chance: &mut Chance) -> Command {
 }
 
 /// Some fields of a hash with their values.
-fn fields(chance: &mut Chance) -> Command {
+fn fields(shape: Shape, chance: &mut Chance) -> Command {
     let number = if chance.chance(1, 16) { "many" } else { pick(chance, &NUMBERS) };
-    let vector = if chance.chance(1, 24) { "short".into() } else { blob(vector(chance)) };
+    let vector = if chance.chance(1, 24) { "short".into() } else { shape.blob(vector(chance)) };
     let mut all: Vec<[Vec<u8>; 2]> = vec![
         ["t".into(), pick(chance, &["x", "y", "z", "X,y", "y, z", ""]).into()],
         ["n".into(), number.into()],
@@ -144,16 +154,16 @@ fn fields(chance: &mut Chance) -> Command {
     all.concat()
 }
 
-fn json(chance: &mut Chance) -> Vec<u8> {
+fn json(shape: Shape, chance: &mut Chance) -> Vec<u8> {
     let tags = pick(chance, &[r#""x""#, r#""Y""#, r#""x,y""#, r#"["x","z"]"#, "[]", "null"]);
     let number = if chance.chance(1, 16) { r#""many""# } else { pick(chance, &NUMBERS) };
-    let [x, y] = vector(chance);
+    let pairs = if chance.chance(1, 24) { 0 } else { shape.dimensions / 2 };
     let mut members = vec![
         format!(r#""t":{tags}"#),
         format!(r#""n":{number}"#),
         format!(r#""w":"{}""#, pick(chance, &TEXTS)),
         format!(r#""g":["{}","{}"]"#, pick(chance, &POINTS), pick(chance, &POINTS)),
-        if chance.chance(1, 24) { format!(r#""v":[{x}]"#) } else { format!(r#""v":[{x},{y}]"#) },
+        format!(r#""v":{:?}"#, vector(chance).repeat(pairs)),
     ];
     members.retain(|_| chance.chance(5, 6));
     format!("{{{}}}", members.join(",")).into()

@@ -68,7 +68,7 @@ pub(super) struct Write<'a> {
 }
 
 /// The log of one partition.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Log {
     pub(super) id: PartitionId,
     /// The partitions that it serves with. A new partition has none while it is filled.
@@ -126,7 +126,25 @@ impl Log {
             partitioning,
             links: vec![Link { state: state.clone(), ..Link::default() }],
             steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
-            ..Self::default()
+            answers: BTreeMap::new(),
+            shared_answers: BTreeMap::new(),
+            causes: BTreeMap::new(),
+            finished: Vec::new(),
+            writes: Vec::new(),
+            undone: Vec::new(),
+            replaced_at: None,
+            shortened: BTreeMap::new(),
+            forks: BTreeMap::new(),
+            pace: Pace::default(),
+            versions: Versions::default(),
+            dumps: Rc::default(),
+            proposed: BTreeMap::new(),
+            parts: Vec::new(),
+            unwatched: Vec::new(),
+            compared: 0,
+            differs_from_sources: false,
+            has_lost_writes: false,
+            is_lost: false,
         }
     }
 

@@ -43,12 +43,12 @@ const QUERIES: [&[u8]; 3] = [b"ft.search", b"ft.aggregate", b"ft.tagvals"];
 const MISSING: [&[u8]; 3] = [b": no such index", b"Unknown index name", b"Unknown Index name"];
 
 /// The beginnings of the other errors that depend on the definitions and aliases.
-const REFUSALS: [&[u8]; 5] =
-    [b"Index already exists", ALIAS_EXISTS, NO_ALIAS, NONE_TO_NAME, UNKNOWN_FIELD];
+const REFUSALS: [&[u8]; 4] = [b"Index already exists", ALIAS_EXISTS, NO_ALIAS, NONE_TO_NAME];
 const ALIAS_EXISTS: &[u8] = b"Alias already exists";
 const NO_ALIAS: &[u8] = b"Alias does not exist";
 const NONE_TO_NAME: &[u8] = b"Unknown index name (or name is an alias itself)";
-const UNKNOWN_FIELD: &[u8] = b"ERR Unknown field";
+/// The errors of a right query that lacks room, or a level of the ring.
+const SHORTAGES: [&[u8]; 3] = [b"ERR The cursors", b"ERR This user", b"ERR node "];
 
 /// The states that one partition has had while a client waited.
 struct Share<'a> {
@@ -84,8 +84,8 @@ pub(crate) struct Exchange {
     pub(crate) answered: Moment,
     pub(crate) words: Vec<Bytes>,
     pub(crate) answer: Bytes,
-    /// Whether it changes an index or an alias.
-    pub(crate) is_write: bool,
+    /// Whether it runs within a batch: it changes an index or an alias, or is part of a MULTI.
+    pub(crate) is_batched: bool,
 }
 
 impl AsModelled {
@@ -97,10 +97,16 @@ impl AsModelled {
         }
     }
 
-    /// Takes a reply. That to a write may rest on other writes of its batch, so it waits until the
-    /// partitions have applied those.
+    /// The committed keys and definitions of a partition, unless it has lost any.
+    pub(crate) fn committed(&self, id: PartitionId) -> Option<&Database> {
+        let log = self.logs.get(&id).filter(|it| !it.is_lost && !it.has_lost_writes)?;
+        log.steps.last().map(|(_, state)| &state.database)
+    }
+
+    /// Takes a reply. One from within a batch may rest on other writes of that, so it waits until
+    /// the partitions have applied those.
     pub(crate) fn searched(&mut self, exchange: Exchange) -> Result<(), Finding> {
-        if exchange.is_write && !have_batches_ended(&self.logs, exchange.answered) {
+        if exchange.is_batched && !have_batches_ended(&self.logs, exchange.answered) {
             self.index_changes.push(exchange);
             return Ok(());
         }
@@ -116,11 +122,14 @@ impl AsModelled {
     }
 
     fn judge_search(&self, exchange: &Exchange) -> Result<(), Finding> {
-        let &Exchange { client, since, ref words, ref answer, is_write, .. } = exchange;
+        let &Exchange { client, since, ref words, ref answer, is_batched, .. } = exchange;
         let Ok(Some((got, _))) = decode(answer) else { return Ok(()) };
         let user = exchange.user.as_deref();
         let is_judged = match got {
             _ if is_denial(&got) => user.is_some(),
+            Value::Error(text) if text.starts_with(b"ERR ") && is_query(words) => {
+                !SHORTAGES.iter().any(|it| text.starts_with(it))
+            }
             Value::Error(text) => {
                 is_missing(&got) || REFUSALS.iter().any(|it| text.starts_with(it))
             }
@@ -132,7 +141,7 @@ impl AsModelled {
         }
         let mut verdict = Ok(());
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
-            verdict = match self.shares(partitioning, since, !is_write) {
+            verdict = match self.shares(partitioning, since, !is_batched) {
                 Ok(shares) => Window { partitioning, shares, user }
                     .judge(words, &got)
                     .and_then(|()| self.judge_moment(partitioning, exchange, &got)),
@@ -166,8 +175,8 @@ impl AsModelled {
                 && log.shortened_since(since).next().is_none()
         };
         let is_promised = self.has_level_since(since) == Some(true) && !self.has_split;
-        let has_hits = QUERIES.iter().any(|it| words[0].eq_ignore_ascii_case(it))
-            && !matches!(got, Value::Error(_));
+        // The steps of the logs lack the states within a batch.
+        let has_hits = is_query(words) && !query.is_batched && !matches!(got, Value::Error(_));
         if !is_promised || !has_hits || logs.len() == 1 || !logs.iter().all(is_linear) {
             return Ok(());
         }
@@ -229,10 +238,14 @@ fn states_since(log: &Log, since: Moment, awaits_locks: bool) -> Vec<&State> {
     let forks = log.forks.values().filter(is_recent);
     let lost = forks.flat_map(|fork| &fork.steps[fork.steps_since(since)]);
     let all = log.steps[steps].iter().chain(lost).map(|(_, state)| state);
-    // A write runs within a batch, between other transactions. No read sees those states.
+    // A write runs within a batch, between other transactions. No plain read sees those states.
     let batches = log.finished.iter().rev().take_while(|it| !awaits_locks && it.until >= since);
     let within = batches.flat_map(|batch| &batch.states);
     all.chain(within).chain(log.shortened_since(since)).collect()
+}
+
+fn is_query(words: &[Bytes]) -> bool {
+    QUERIES.iter().any(|it| words[0].eq_ignore_ascii_case(it))
 }
 
 fn is_missing(got: &Value<'_>) -> bool {
@@ -285,7 +298,11 @@ impl Window<'_> {
             let fitting: BTreeSet<_> = definitions.iter().copied().filter(fits).collect();
             if matches!(got, Value::Error(_)) {
                 let may_lack_field = fitting.len() < definitions.len();
-                return if may_lack_field { Ok(()) } else { Err("hits by all its fields".into()) };
+                return if may_lack_field {
+                    Ok(())
+                } else {
+                    Err("hits, because the query is right".into())
+                };
             }
             if !fitting.is_empty() {
                 definitions = fitting;
@@ -305,7 +322,7 @@ impl Window<'_> {
                     let states: Vec<_> = shares.iter().map(|share| &*share.states).collect();
                     aggregates::judge(&schema, words, got, &states)
                 }
-                b"ft.info" => window()?.judge_counts(&schema, got),
+                b"ft.info" => window()?.judge_info(&schema, definition, got),
                 b"ft.dropindex" if words.len() > 2 => self.judge_deletion(&schema),
                 _ => Ok(()),
             });
@@ -436,30 +453,47 @@ impl Window<'_> {
         })
     }
 
-    /// The documents and the failures in FT.INFO.
-    fn judge_counts(&self, schema: &Schema, got: &Value<'_>) -> Verdict {
-        let pairs = elements(got);
-        let count = |name: &[u8]| {
-            let pair = pairs.chunks(2).find(|it| matches!(it[0], Value::Simple(it) if it == name));
-            count_of(pair?.get(1)?)
-        };
-        if count(b"indexing") == Some(1) {
+    /// The definition, the documents and the failures in FT.INFO.
+    fn judge_info(&self, schema: &Schema, definition: &[Bytes], got: &Value<'_>) -> Verdict {
+        let count = |name| count_of(&member(got, name));
+        if count("indexing") == Some(1) {
             return Ok(());
         }
-        let mut sums = BTreeSet::from([[0, 0]]);
+        let arguments = elements(&member(got, "create_arguments"));
+        if !arguments.iter().filter_map(bytes_of).eq(definition.iter().cloned()) {
+            return Err("the arguments of its FT.CREATE at the end".into());
+        }
+        let failures =
+            |of: &Value<'_>| count_of(&member(&member(of, "Index Errors"), "indexing failures"));
+        let of_fields =
+            elements(&member(got, "field statistics")).iter().map(failures).sum::<Option<_>>();
+        // The fields of a partition below the level of release 0.8 are not counted.
+        if of_fields.is_some() && of_fields != failures(got) {
+            return Err("a field for each failure".into());
+        }
+        // The counts, and the first key that fails. No key comes after this text.
+        let none = Bytes::from("~");
+        let mut sums = BTreeSet::from([(0, 0, none.clone())]);
         for share in &self.shares {
-            let own = share.states.iter().map(|state| {
-                let fitting = schema.documents(state).filter(|it| it.1.is_some()).count();
-                [fitting, schema.documents(state).count() - fitting]
-            });
-            let add = |own: [usize; 2]| sums.iter().map(move |it| [it[0] + own[0], it[1] + own[1]]);
-            sums = own.flat_map(add).collect();
+            let earlier = std::mem::take(&mut sums);
+            for state in &share.states {
+                let (fit, failed): (Vec<_>, Vec<_>) =
+                    schema.documents(state).partition(|it| it.1.is_some());
+                let first = failed.first().map_or(&none, |it| it.0);
+                sums.extend(
+                    earlier.iter().map(|it| {
+                        (it.0 + fit.len(), it.1 + failed.len(), first.min(&it.2).clone())
+                    }),
+                );
+            }
         }
-        let counts = count(b"num_docs").zip(count(b"hash_indexing_failures"));
-        if counts.is_some_and(|counts| sums.contains(&<[usize; 2]>::from(counts))) {
+        let first = bytes_of(&member(&member(got, "Index Errors"), "last indexing error key"));
+        let first = first.filter(|it| it != b"N/A").unwrap_or(none);
+        let counts = count("num_docs").zip(count("hash_indexing_failures"));
+        if counts.is_some_and(|(fit, failed)| sums.contains(&(fit, failed, first))) {
             return Ok(());
         }
-        Err(format!("documents and failures among `{sums:?}`"))
+        Err(format!("documents, failures and the first of those among `{sums:?}`"))
     }
 
     /// After DD, no key has been a document all the time.
@@ -513,6 +547,12 @@ impl Page {
 
 fn elements<'a>(got: &Value<'a>) -> Vec<Value<'a>> {
     if let Value::Array(all) = got { all.clone().collect() } else { Vec::new() }
+}
+
+/// The value behind a name in a list of pairs, or else nil.
+fn member<'a>(pairs: &Value<'a>, name: &str) -> Value<'a> {
+    let is_name = |it: &Value<'_>| matches!(it, Value::Simple(own) if *own == name.as_bytes());
+    elements(pairs).into_iter().skip_while(|it| !is_name(it)).nth(1).unwrap_or(Value::Null)
 }
 
 fn bytes_of(got: &Value<'_>) -> Option<Bytes> {

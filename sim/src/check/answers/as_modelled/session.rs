@@ -330,6 +330,10 @@ impl Session {
                 Excuse::ScriptNearLimit.count_if(!matches!(body.ending(), Ending::Never));
                 true
             }
+            // Only this key of the grammar is more than a coordinator may copy.
+            _ if is_error(answer, &["ERR the transaction is too large"]) => {
+                request.keys().iter().any(|key| key == b"{a}huge")
+            }
             _ if self.must_cross || !is_error(answer, &["CROSSSLOT"]) => false,
             Some((_, calls)) => {
                 calls.iter().filter_map(|it| request.call(it)).any(|it| is_unnamed(&it))

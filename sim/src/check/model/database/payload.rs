@@ -9,6 +9,14 @@ const VERSION: [u8; 2] = [6, 0];
 const FOOTER: usize = 10;
 /// The start of a document: a module's value, the id of `ReJSON-RL` in encoding 3, and a string.
 pub(crate) const DOCUMENT: &[u8] = b"\x07\x81\x45\xE2\x52\x38\xDF\x91\x2C\x03\x05";
+/// The same in encoding 4, whose string is CBOR.
+pub(crate) const IN_CBOR: &[u8] = b"\x07\x81\x45\xE2\x52\x38\xDF\x91\x2C\x04\x05";
+/// The documents that the model can read in that encoding. The last has two typed arrays.
+pub(crate) const CBOR: [(&[u8], &str); 3] = [
+    (b"\xA3an\x38\x63asbx\"bon\x83\xF5\xF4\xF6", r#"{"n":-100,"s":"x\"","on":[true,false,null]}"#),
+    (b"\x83\x19\x01\x00\xF9\xBE\x00\xFA\x40\x20\x00\x00", "[256,-1.5,2.5]"),
+    (b"\x82\xD8\x4D\x44\xFE\xFF\x01\x01\xD8\x54\x42\x00\x38", "[[-2,257],[0.5]]"),
+];
 
 /// The payload of a value. Panics for a stream.
 pub(crate) fn encode(value: &Value) -> Bytes {
@@ -65,6 +73,10 @@ pub fn decode(payload: &[u8]) -> Option<Value> {
     let mut reader = Reader(payload.get(..payload.len().checked_sub(FOOTER)?)?);
     if let Some(fields) = reader.0.strip_prefix(DOCUMENT) {
         return documents::normalize(&Reader(fields.strip_suffix(&[0])?).string()?);
+    }
+    if let Some(fields) = reader.0.strip_prefix(IN_CBOR) {
+        let cbor = Reader(fields).string()?;
+        return documents::normalize(CBOR.iter().find(|it| it.0 == cbor)?.1.as_bytes());
     }
     let kind = reader.take(1)?[0];
     let all = 0..if kind == 0 { 1 } else { reader.length()? };

@@ -1,6 +1,7 @@
 //! The text of a query, as dialect 2 reads it, and whether a document matches it.
 
-use super::schema::{Document, Kind, Schema, is_stop_word, tag_of, words_of};
+use super::schema::{Document, Kind, Schema, tag_of, words_of};
+use super::vectors::Probe;
 
 #[derive(Debug)]
 pub(super) enum Filter {
@@ -17,20 +18,11 @@ pub(super) enum Filter {
         from: Bound,
         to: Bound,
     },
-    /// Words that follow each other. Without a field, any text may have them.
-    Phrase {
-        field: Option<String>,
-        words: Vec<String>,
-    },
-    Prefix {
-        field: Option<String>,
-        start: String,
-    },
-    Fuzzy {
-        field: Option<String>,
-        word: String,
-        edits: usize,
-    },
+    /// Without a field, any text may have the term.
+    Text(Option<String>, Term),
+    Missing(String),
+    /// The vectors within a distance.
+    Near(Probe, f64),
     /// The points within some kilometers of a longitude and a latitude.
     Around {
         field: String,
@@ -39,74 +31,93 @@ pub(super) enum Filter {
     },
 }
 
+#[derive(Debug)]
+pub(super) enum Term {
+    /// Words that follow each other.
+    Phrase(Vec<String>),
+    /// A word, or another with its stem.
+    Stem(String),
+    /// A part of a word, and whether letters may come before and after it.
+    Part(String, [bool; 2]),
+    /// With the number of edits.
+    Fuzzy(String, usize),
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bound {
     number: f64,
     is_excluded: bool,
 }
 
-struct Parser<'a> {
-    rest: &'a str,
-    schema: &'a Schema,
+pub(super) struct Parser<'a> {
+    pub(super) rest: &'a str,
+    pub(super) schema: &'a Schema,
+    /// The value of the only parameter.
+    pub(super) vector: &'a [u8],
+    pub(super) has_stems: bool,
 }
 
 impl Filter {
-    pub(super) fn parse(text: &str, schema: &Schema) -> Option<Self> {
-        let mut parser = Parser { rest: text, schema };
-        parser.union().filter(|_| parser.rest.is_empty())
-    }
-
     pub(super) fn has_words(&self) -> bool {
         match self {
-            Self::All | Self::Tags { .. } | Self::Range { .. } | Self::Around { .. } => false,
             Self::Not(part) => part.has_words(),
             Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::has_words),
-            Self::Phrase { .. } | Self::Prefix { .. } | Self::Fuzzy { .. } => true,
+            other => matches!(other, Self::Text(..)),
         }
     }
 
-    pub(super) fn matches(&self, document: &Document) -> bool {
-        let values = |field: Option<&String>| -> Vec<_> {
-            let all = document.values.iter();
-            all.filter(|(name, _)| field.is_none_or(|it| it == *name)).map(|it| it.1).collect()
-        };
-        let texts = |field: &Option<String>| {
-            values(field.as_ref()).into_iter().flat_map(|values| &values.texts)
-        };
+    pub(super) fn matches(&self, document: &Document, schema: &Schema) -> bool {
+        let values = |field: &String| document.values.get(field).into_iter();
         match self {
             Self::All => true,
-            Self::Not(part) => !part.matches(document),
-            Self::And(parts) => parts.iter().all(|part| part.matches(document)),
-            Self::Or(parts) => parts.iter().any(|part| part.matches(document)),
+            Self::Not(part) => !part.matches(document, schema),
+            Self::And(parts) => parts.iter().all(|part| part.matches(document, schema)),
+            Self::Or(parts) => parts.iter().any(|part| part.matches(document, schema)),
             Self::Tags { field, any } => {
-                values(Some(field)).iter().flat_map(|it| &it.tags).any(|tag| any.contains(tag))
+                values(field).flat_map(|it| &it.tags).any(|tag| any.contains(tag))
             }
             Self::Range { field, from, to } => {
-                let mut numbers = values(Some(field)).into_iter().flat_map(|it| &it.numbers);
+                let mut numbers = values(field).flat_map(|it| &it.numbers);
                 numbers.any(|it| from.allows(it - from.number) && to.allows(to.number - it))
             }
-            Self::Phrase { field, words } => texts(field).any(|text| has_phrase(text, words)),
-            Self::Prefix { field, start } => {
-                texts(field).flatten().any(|it| it.starts_with(start) && !is_stop_word(it))
-            }
-            Self::Fuzzy { field, word, edits } => {
-                let mut words = texts(field).flatten().filter(|it| !is_stop_word(it));
-                words.any(|it| levenshtein(it, word) <= *edits)
-            }
+            Self::Text(field, term) => document.values.iter().any(|(name, values)| {
+                field.as_ref().is_none_or(|it| it == name)
+                    && values.texts.iter().any(|text| term.is_in(text, name, schema))
+            }),
+            Self::Missing(field) => !document.values.contains_key(field),
+            Self::Near(probe, radius) => probe.distance(document).is_some_and(|it| it <= *radius),
             Self::Around { field, center, radius } => {
-                let mut points = values(Some(field)).into_iter().flat_map(|it| &it.points);
+                let mut points = values(field).flat_map(|it| &it.points);
                 points.any(|it| kilometers(*center, *it) <= *radius)
             }
         }
     }
 }
 
-/// A phrase passes over the stop words of a text, unless it has some itself. One that has nothing
-/// else matches no text.
-fn has_phrase(text: &[String], phrase: &[String]) -> bool {
-    let stop_words = phrase.iter().filter(|word| is_stop_word(word)).count();
-    let text: Vec<_> = text.iter().filter(|word| stop_words > 0 || !is_stop_word(word)).collect();
-    stop_words < phrase.len() && text.windows(phrase.len()).any(|it| it.iter().copied().eq(phrase))
+impl Term {
+    fn is_in(&self, text: &[String], field: &str, schema: &Schema) -> bool {
+        let mut words = text.iter().filter(|it| !schema.is_stop_word(it));
+        match self {
+            // A phrase passes over the stop words of a text, unless it has some itself. One that
+            // has nothing else matches no text.
+            Self::Phrase(phrase) => {
+                let stop_words = phrase.iter().filter(|it| schema.is_stop_word(it)).count();
+                let text: Vec<_> =
+                    if stop_words > 0 { text.iter().collect() } else { words.collect() };
+                stop_words < phrase.len()
+                    && text.windows(phrase.len()).any(|it| it.iter().copied().eq(phrase))
+            }
+            // The words of the workload have no other ending.
+            Self::Stem(word) if schema.kind_of(field) == Some(Kind::Text { has_stems: true }) => {
+                words.any(|it| it.trim_end_matches('s') == word.trim_end_matches('s'))
+            }
+            Self::Stem(word) => words.any(|it| it == word),
+            Self::Part(part, [false, _]) => words.any(|it| it.starts_with(part)),
+            Self::Part(part, [_, false]) => words.any(|it| it.ends_with(part)),
+            Self::Part(part, _) => words.any(|it| it.contains(part)),
+            Self::Fuzzy(word, edits) => words.any(|it| levenshtein(it, word) <= *edits),
+        }
+    }
 }
 
 /// The distance of two words, by the table of all their prefixes.
@@ -144,7 +155,11 @@ impl Bound {
 }
 
 impl<'a> Parser<'a> {
-    fn take(&mut self, sign: char) -> bool {
+    pub(super) fn parse(mut self) -> Option<Filter> {
+        self.union().filter(|_| self.rest.is_empty())
+    }
+
+    fn take(&mut self, sign: &str) -> bool {
         self.rest.trim_start().strip_prefix(sign).map(|rest| self.rest = rest).is_some()
     }
 
@@ -156,7 +171,7 @@ impl<'a> Parser<'a> {
 
     fn union(&mut self) -> Option<Filter> {
         let mut parts = vec![self.intersection()?];
-        while self.take('|') {
+        while self.take("|") {
             parts.push(self.intersection()?);
         }
         Some(Filter::Or(parts))
@@ -171,61 +186,69 @@ impl<'a> Parser<'a> {
     }
 
     fn clause(&mut self) -> Option<Filter> {
-        if self.take('-') {
-            return Some(Filter::Not(self.clause()?.into()));
+        if self.take("-") {
+            let outer = std::mem::replace(&mut self.has_stems, false);
+            let negated = self.clause()?;
+            self.has_stems = outer;
+            return Some(Filter::Not(negated.into()));
         }
-        if self.take('(') {
-            return self.union().filter(|_| self.take(')'));
+        if self.take("(") {
+            return self.union().filter(|_| self.take(")"));
         }
-        if self.take('*') {
-            return self.rest.is_empty().then_some(Filter::All);
+        if self.rest == "*" && self.take("*") {
+            return Some(Filter::All);
         }
-        if !self.take('@') {
-            return self.term(None);
+        if self.take("ismissing(@") {
+            return Some(Filter::Missing(self.until(')')?.into()));
+        }
+        if !self.take("@") {
+            return Some(Filter::Text(None, self.term()?));
         }
         let field = self.until(':')?.to_string();
         match self.schema.kind_of(&field)? {
-            Kind::Tag if self.take('{') => {
+            Kind::Tag if self.take("{") => {
                 let any: Vec<_> = self.until('}')?.split('|').map(tag_of).collect();
                 let are_plain = any.iter().all(|tag| tag.chars().all(char::is_alphanumeric));
                 are_plain.then_some(Filter::Tags { field, any })
             }
-            Kind::Numeric if self.take('[') => {
+            Kind::Numeric if self.take("[") => {
                 let (from, to) = self.until(']')?.split_once(' ')?;
                 Some(Filter::Range { field, from: Bound::parse(from)?, to: Bound::parse(to)? })
             }
-            Kind::Geo if self.take('[') => {
+            Kind::Geo if self.take("[") => {
                 let mut number = || self.until(' ')?.parse().ok();
                 let center = [number()?, number()?];
                 let radius = number()?;
                 (self.until(']')? == "km").then_some(Filter::Around { field, center, radius })
             }
-            Kind::Text => self.term(Some(field)),
-            Kind::Tag | Kind::Numeric | Kind::Geo | Kind::Vector => None,
+            Kind::Vector { .. } if self.take("[VECTOR_RANGE ") => {
+                let radius = self.until(']')?.split_once(' ')?.0.parse().ok()?;
+                Some(Filter::Near(Probe::new(&field, self.vector, self.schema)?, radius))
+            }
+            Kind::Text { .. } => Some(Filter::Text(Some(field), self.term()?)),
+            Kind::Tag | Kind::Numeric | Kind::Geo | Kind::Vector { .. } => None,
         }
     }
 
-    fn term(&mut self, field: Option<String>) -> Option<Filter> {
-        let edits = (0..3).take_while(|_| self.take('%')).count();
+    fn term(&mut self) -> Option<Term> {
+        let edits = (0..3).take_while(|_| self.take("%")).count();
         if edits > 0 {
             let word = self.until('%')?.to_lowercase();
-            let is_closed = (1..edits).all(|_| self.take('%'));
-            return is_closed.then_some(Filter::Fuzzy { field, word, edits });
+            return (1..edits).all(|_| self.take("%")).then_some(Term::Fuzzy(word, edits));
         }
-        let text = if self.take('"') {
-            self.until('"')?
-        } else {
-            let rest = self.rest.trim_start();
-            let end = rest.find(|it: char| !it.is_alphanumeric()).unwrap_or(rest.len());
-            let (word, rest) = rest.split_at(end);
-            self.rest = rest.strip_prefix('*').unwrap_or(rest);
-            if rest.starts_with('*') {
-                return (end > 1).then(|| Filter::Prefix { field, start: word.to_lowercase() });
-            }
+        if self.take("\"") {
+            return Some(words_of(self.until('"')?)).filter(|it| !it.is_empty()).map(Term::Phrase);
+        }
+        let has_start = self.take("*");
+        let text = self.rest.trim_start();
+        self.rest = text.trim_start_matches(char::is_alphanumeric);
+        let word = text.strip_suffix(self.rest).filter(|it| !it.is_empty())?.to_lowercase();
+        match [has_start, self.rest.starts_with('*') && self.take("*")] {
             // Redis drops a bare stop word, by rules that this model lacks.
-            Some(word).filter(|word| !is_stop_word(&word.to_lowercase()))?
-        };
-        let words = words_of(text);
-        (!words.is_empty()).then_some(Filter::Phrase { field, words })
+            [false, false] if self.schema.is_stop_word(&word) => None,
+            [false, false] if self.has_stems => Some(Term::Stem(word)),
+            [false, false] => Some(Term::Phrase(vec![word])),
+            stars => Some(Term::Part(word, stars)),
+        }
     }
 }

@@ -5,16 +5,19 @@
 //! **Invariant: it uses nothing of the core or of `driftless-search`.**
 
 mod filter;
+pub(crate) mod meanings;
 mod pipeline;
 mod schema;
+pub(crate) mod vectors;
 
 use std::collections::BTreeMap;
 
 use super::database::{Bytes, Database};
-use filter::Filter;
+use filter::{Filter, Parser};
 pub(crate) use pipeline::{Pipeline, Table};
 pub(crate) use schema::Schema;
-use schema::{Document, Kind, read_vector};
+use schema::{Document, Kind, Values};
+use vectors::Probe;
 
 /// No seed has this many documents, so such a page has all hits.
 const WHOLE_PAGE: usize = 100;
@@ -27,20 +30,21 @@ pub(crate) type Contents = BTreeMap<Bytes, Bytes>;
 pub(crate) struct Query {
     filter: Filter,
     knn: Option<Knn>,
-    /// A numeric field, or the name of the distance.
+    /// A number, a text, or the name of the distance.
     sort_by: Option<String>,
     is_descending: bool,
     offset: usize,
     count: usize,
     pub(crate) has_contents: bool,
     returned: Option<Vec<String>>,
+    /// Whether it returns the values that fields sort by, as an aggregation without LOAD sees them.
+    returns_sorted: bool,
 }
 
 #[derive(Debug)]
 struct Knn {
     neighbours: usize,
-    field: String,
-    from: Vec<f64>,
+    probe: Probe,
     /// The name under which a hit returns its distance.
     name: String,
 }
@@ -50,7 +54,7 @@ struct Knn {
 pub(crate) struct Hit {
     /// Hits without a value to sort by come last.
     lacks_rank: bool,
-    rank: i64,
+    rank: Vec<i64>,
     pub(crate) key: Bytes,
     distance: i64,
     pub(crate) contents: Contents,
@@ -67,10 +71,8 @@ pub(crate) struct Found {
 impl Query {
     pub(crate) fn parse(words: &[Bytes], schema: &Schema) -> Option<Self> {
         let (text, mut rest) = words.split_first()?;
-        let text = str::from_utf8(text).ok()?;
-        let (filter, knn) = text.split_once("=>").map_or((text, None), |it| (it.0, Some(it.1)));
         let mut query = Self {
-            filter: Filter::parse(filter, schema)?,
+            filter: Filter::All,
             knn: None,
             sort_by: None,
             is_descending: false,
@@ -78,12 +80,15 @@ impl Query {
             count: 10,
             has_contents: true,
             returned: None,
+            returns_sorted: false,
         };
-        let mut parameter = None;
+        let mut vector: &[u8] = &[];
+        let mut has_stems = true;
         let mut dialect = 1;
         while let Some(option) = take_word(&mut rest) {
             match &*option {
                 "NOCONTENT" => query.has_contents = false,
+                "VERBATIM" => has_stems = false,
                 "SORTBY" => query.sort_by = Some(take_word(&mut rest)?),
                 "ASC" | "DESC" => query.is_descending = option == "DESC",
                 "DIALECT" => dialect = take_count(&mut rest)?,
@@ -92,29 +97,33 @@ impl Query {
                     query.count = take_count(&mut rest)?;
                 }
                 "RETURN" => {
-                    let names = (0..take_count(&mut rest).filter(|count| *count > 0)?)
-                        .map(|_| take_word(&mut rest));
-                    query.returned = Some(names.collect::<Option<_>>()?);
+                    query.returned = Some(take_list(&mut rest).filter(|it| !it.is_empty())?)
                 }
-                "PARAMS" if take_count(&mut rest)? == 2 => parameter = rest.split_off(..2)?.last(),
+                "PARAMS" if take_count(&mut rest)? == 2 => vector = rest.split_off(..2)?.last()?,
                 _ => return None,
             }
         }
-        if let Some(knn) = knn {
-            query.knn = Some(Knn::parse(knn, parameter?)?);
+        let mut text = String::from_utf8(text.clone()).ok()?;
+        for (form, _, meaning) in meanings::FORMS.iter().filter(|it| it.1.contains(&dialect)) {
+            text = text.replace(&format!("({form})"), &format!("({meaning})"));
         }
-        // In dialect 1, operators bind in another way.
-        let is_plain = dialect == 2 || !text.contains(['-', '|', '=']);
+        let (rest, knn) = text.split_once("=>").map_or((&*text, None), |it| (it.0, Some(it.1)));
+        query.filter = Parser { rest, schema, vector, has_stems }.parse()?;
+        if let Some(knn) = knn {
+            query.knn = Some(Knn::parse(knn, vector, schema)?);
+        }
+        // In dialect 1, operators bind in another way. The workload puts operands in parentheses.
+        let is_plain = dialect == 2 || text.starts_with('(') || !text.contains(['-', '|', '=']);
         (is_plain && query.is_known(schema)).then_some(query)
     }
 
     fn is_known(&self, schema: &Schema) -> bool {
         let is_distance = |name: &String| self.knn.as_ref().is_some_and(|it| it.name == *name);
-        let is_sortable = |name: &String| schema.kind_of(name) == Some(Kind::Numeric);
+        let is_sortable =
+            |name: &String| matches!(schema.kind_of(name), Some(Kind::Numeric | Kind::Text { .. }));
         let mut returned = self.returned.iter().flatten();
         self.sort_by.as_ref().is_none_or(|it| is_distance(it) || is_sortable(it))
             && returned.all(|it| is_distance(it) || schema.kind_of(it).is_some())
-            && self.knn.as_ref().is_none_or(|it| schema.kind_of(&it.field) == Some(Kind::Vector))
             && (!self.is_scored()
                 || self.offset == 0 && (self.count == 0 || self.count >= WHOLE_PAGE))
     }
@@ -127,7 +136,7 @@ impl Query {
     /// All hits among the keys of one partition.
     pub(crate) fn scan(&self, schema: &Schema, database: &Database) -> Found {
         let documents = schema.documents(database).filter_map(|(key, it)| Some((key, it?)));
-        let matching = documents.filter(|(_, document)| self.filter.matches(document));
+        let matching = documents.filter(|(_, document)| self.filter.matches(document, schema));
         let hits: Vec<_> = matching.filter_map(|(key, it)| self.hit(key, &it)).collect();
         Found { total: hits.len(), hits }
     }
@@ -155,21 +164,17 @@ impl Query {
 
     /// `None` if KNN finds no vector in the document.
     fn hit(&self, key: &[u8], document: &Document) -> Option<Hit> {
-        let mut distance = 0.0;
-        if let Some(knn) = &self.knn {
-            let vector = document.values.get(&knn.field)?.numbers.iter();
-            distance = vector.zip(&knn.from).map(|(one, other)| (one - other).powi(2)).sum();
-        }
+        let distance = self.knn.as_ref().map_or(Some(0.0), |it| it.probe.distance(document))?;
         let rank = match &self.sort_by {
             Some(name) if !self.is_distance(name) => {
-                document.values.get(name).and_then(|it| it.numbers.first().copied())
+                document.values.get(name).and_then(Values::rank)
             }
-            _ => Some(distance),
+            _ => Some(vec![ordered(distance)]),
         };
-        let rank = rank.map(|it| if self.is_descending { -it } else { it });
+        let sign = if self.is_descending { -1 } else { 1 };
         Some(Hit {
             lacks_rank: rank.is_none(),
-            rank: rank.map_or(0, ordered),
+            rank: rank.iter().flatten().map(|it| sign * it).collect(),
             key: key.to_vec(),
             distance: ordered(distance),
             contents: if self.has_contents { self.contents(document, distance) } else { [].into() },
@@ -184,6 +189,8 @@ impl Query {
         let named = |name: &String| {
             let value = if self.is_distance(name) {
                 distance.to_string().into()
+            } else if self.returns_sorted {
+                document.values.get(name)?.sorted.clone()
             } else {
                 document.values.get(name)?.shown.clone()
             };
@@ -199,15 +206,11 @@ impl Query {
 
 impl Knn {
     /// `[KNN 3 @field $parameter AS name]`
-    fn parse(text: &str, parameter: &[u8]) -> Option<Self> {
+    fn parse(text: &str, vector: &[u8], schema: &Schema) -> Option<Self> {
         let words: Vec<_> = text.strip_prefix('[')?.strip_suffix(']')?.split(' ').collect();
         let ["KNN", neighbours, field, _, "AS", name] = words[..] else { return None };
-        Some(Self {
-            neighbours: neighbours.parse().ok()?,
-            field: field.strip_prefix('@')?.into(),
-            from: read_vector(parameter)?,
-            name: name.into(),
-        })
+        let probe = Probe::new(field.strip_prefix('@')?, vector, schema)?;
+        Some(Self { neighbours: neighbours.parse().ok()?, probe, name: name.into() })
     }
 }
 
@@ -223,6 +226,11 @@ fn take_word(rest: &mut &[Bytes]) -> Option<String> {
 
 fn take_count(rest: &mut &[Bytes]) -> Option<usize> {
     take_word(rest)?.parse().ok()
+}
+
+/// Takes a count, and as many words.
+fn take_list(rest: &mut &[Bytes]) -> Option<Vec<String>> {
+    (0..take_count(rest)?).map(|_| take_word(rest)).collect()
 }
 
 #[cfg(test)]

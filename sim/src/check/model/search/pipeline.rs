@@ -2,24 +2,26 @@
 //!
 //! Its numbers are small halves, so plain sums are exact in any order.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::meanings::{EXPRESSIONS, Formula};
 use super::schema::take_all;
-use super::{Found, Query, Schema, take_count, take_word};
+use super::{Found, Query, Schema, ordered, take_count, take_list, take_word};
 use crate::check::model::database::{Bytes, Database};
 
 /// A value of a row. Rows sort as these do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Cell {
+pub(crate) enum Cell {
     Null,
-    /// Twice the number.
-    Halves(i64),
+    /// See [`ordered`].
+    Number(i64),
     Text(String),
     List(Vec<Self>),
 }
 
 type Row = BTreeMap<String, Cell>;
+/// The names to sort by, each with whether it descends.
+type Order = Vec<(String, bool)>;
 
 /// The total and the rows of a reply. Each value is a text, with a list in brackets.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -38,34 +40,38 @@ pub(crate) struct Pipeline {
 
 #[derive(Debug)]
 enum Stage {
-    /// `FILTER exists(@name)`
-    Exists(String),
+    /// `FILTER exists(@name)&&...`
+    Exists(Vec<String>),
     /// `APPLY @name*2 AS name`
     Double(String, String),
+    /// `APPLY expression AS name`
+    Apply(Formula, String),
     /// `GROUPBY count @name ...`
     Group(Vec<String>, Vec<Reducer>),
-    /// `SORTBY 2 @name order [LIMIT offset count | MAX count]`, or only the LIMIT.
-    Page { by: Option<String>, is_descending: bool, offset: usize, count: usize },
+    /// `SORTBY count @name order ... [LIMIT offset count | MAX count]`, or only the LIMIT.
+    Page { by: Order, offset: usize, count: usize },
 }
 
 #[derive(Debug)]
 struct Reducer {
     function: String,
-    property: Option<String>,
+    /// Without any `@`.
+    arguments: Vec<String>,
     name: String,
 }
 
 impl Pipeline {
-    /// Reads `query LOAD count field ... stage ... [WITHCURSOR COUNT n] DIALECT 2 [PARAMS ...]`.
+    /// Reads `query [LOAD * | LOAD count field ... __key] stage ... [DIALECT option ...]`.
     pub(crate) fn parse(words: &[Bytes], schema: &Schema) -> Option<Self> {
         let (text, mut rest) = words.split_first()?;
         let rest = &mut rest;
-        (take_word(rest)? == "LOAD").then_some(())?;
-        let loaded = (0..take_count(rest)?).map(|_| take_word(rest));
-        let mut loaded: Vec<_> = loaded.collect::<Option<_>>()?;
-        (loaded.pop()? == "__key").then_some(())?;
+        let is_whole = take_all(rest, &["LOAD", "*"]);
+        let mut loaded = None;
+        if take_all(rest, &["LOAD"]) {
+            loaded.insert(take_list(rest)?).pop().filter(|last| last == "__key")?;
+        }
         let mut stages = Vec::new();
-        while *rest.first()? != b"DIALECT" {
+        while rest.first().is_some_and(|word| word != b"DIALECT") {
             match &*take_word(rest)? {
                 "WITHCURSOR" => _ = rest.split_off(..2)?,
                 "MAXIDLE" => _ = take_count(rest)?,
@@ -76,10 +82,14 @@ impl Pipeline {
                 stage => stages.push(Stage::parse(stage, rest)?),
             }
         }
-        let options = format!("LIMIT 0 100 RETURN {} {}", loaded.len(), loaded.join(" "));
-        let options = options.split(' ').map(Bytes::from);
-        let all: Vec<_> = [text.clone()].into_iter().chain(options).chain(rest.to_vec()).collect();
-        Some(Self { query: Query::parse(&all, schema)?, stages })
+        let start = [text.clone(), "LIMIT".into(), "0".into(), "100".into()];
+        let mut query = Query::parse(&[&start, *rest].concat(), schema)?;
+        query.returns_sorted = loaded.is_none() && !is_whole;
+        query.returned = loaded.or_else(|| query.returns_sorted.then(|| schema.names()));
+        // Without LOAD, a row shows only the fields that stages use.
+        let shows_rows = !stages.iter().any(|it| matches!(it, Stage::Group(..)));
+        (query.is_known(schema) && !(query.returns_sorted && shows_rows))
+            .then_some(Self { query, stages })
     }
 
     /// The documents of one partition that match.
@@ -92,10 +102,11 @@ impl Pipeline {
         let all = parts.iter().fold(Found::default(), |all, part| self.query.merge(&all, part));
         let mut rows = Vec::new();
         for hit in all.hits {
-            let mut row = Row::from([("__key".into(), Cell::Text(text_of(&hit.key)))]);
+            let key = ("__key".into(), Cell::Text(text_of(&hit.key)));
+            let mut row = Row::from_iter(self.query.returned.is_some().then_some(key));
             for (name, value) in &hit.contents {
                 let value = text_of(value);
-                let number = value.parse::<f64>().map(|it| Cell::Halves((2.0 * it) as i64));
+                let number = value.parse::<f64>().map(Cell::from);
                 row.insert(text_of(name), number.unwrap_or(Cell::Text(value)));
             }
             rows.push(row);
@@ -105,7 +116,7 @@ impl Pipeline {
             match stage {
                 Stage::Page { .. } => total = Some(rows.len()),
                 Stage::Group(..) => total = None,
-                Stage::Exists(_) | Stage::Double(..) => {}
+                Stage::Exists(_) | Stage::Double(..) | Stage::Apply(..) => {}
             }
             rows = stage.run(rows);
         }
@@ -127,48 +138,60 @@ impl Stage {
     fn parse(name: &str, rest: &mut &[Bytes]) -> Option<Self> {
         Some(match name {
             "FILTER" => {
-                Self::Exists(take_word(rest)?.strip_prefix("exists(@")?.strip_suffix(')')?.into())
+                let name = |it: &str| Some(it.strip_prefix("exists(@")?.strip_suffix(')')?.into());
+                Self::Exists(take_word(rest)?.split("&&").map(name).collect::<Option<_>>()?)
             }
             "APPLY" => {
-                let source = take_property(rest)?.strip_suffix("*2")?.into();
-                Self::Double(source, take_alias(rest)?)
+                let text = take_word(rest)?;
+                let name = take_alias(rest)?;
+                match EXPRESSIONS.iter().find(|it| it.0 == text) {
+                    Some((_, formula)) => Self::Apply(*formula, name),
+                    None => Self::Double(text.strip_circumfix('@', "*2")?.into(), name),
+                }
             }
-            "GROUPBY" => {
-                let names = (0..take_count(rest)?).map(|_| take_property(rest));
-                Self::Group(names.collect::<Option<_>>()?, Vec::new())
-            }
-            "SORTBY" if take_count(rest)? == 2 => {
-                let by = Some(take_property(rest)?);
-                let is_descending = take_word(rest)? == "DESC";
+            "GROUPBY" => Self::Group(take_properties(rest)?, Vec::new()),
+            "SORTBY" => {
+                let by = order_of(&take_properties(rest)?);
                 let (offset, count) = if take_all(rest, &["LIMIT"]) {
                     (take_count(rest)?, take_count(rest)?)
                 } else {
                     (0, if take_all(rest, &["MAX"]) { take_count(rest)? } else { 10 })
                 };
-                Self::Page { by, is_descending, offset, count }
+                Self::Page { by, offset, count }
             }
             "LIMIT" => {
-                let offset = take_count(rest)?;
-                Self::Page { by: None, is_descending: false, offset, count: take_count(rest)? }
+                Self::Page { by: Vec::new(), offset: take_count(rest)?, count: take_count(rest)? }
             }
             _ => return None,
         })
     }
 
     fn run(&self, mut rows: Vec<Row>) -> Vec<Row> {
+        let number = |row: &Row, name: &str| row[name].number().expect("a FILTER has left numbers");
         match self {
-            Self::Exists(name) => rows.retain(|row| row.contains_key(name)),
+            Self::Exists(names) => rows.retain(|row| names.iter().all(|it| row.contains_key(it))),
             Self::Double(source, name) => {
                 for row in &mut rows {
-                    let doubled = row.get(source).and_then(Cell::halves).map(|it| 2 * it);
-                    row.insert(name.clone(), doubled.map_or(Cell::Null, Cell::Halves));
+                    row.insert(name.clone(), (2.0 * number(row, source)).into());
+                }
+            }
+            Self::Apply(formula, name) => {
+                for row in &mut rows {
+                    row.insert(name.clone(), formula(number(row, "n"), &row["w"].clone().print()));
                 }
             }
             Self::Group(names, reducers) => {
                 let mut groups: BTreeMap<Vec<Cell>, Vec<Row>> = BTreeMap::new();
                 for row in rows {
-                    let key = names.iter().map(|it| row.get(it).cloned().unwrap_or(Cell::Null));
-                    groups.entry(key.collect()).or_default().push(row);
+                    // A row joins one group for each item of a list.
+                    let mut keys = vec![Vec::new()];
+                    for cell in names.iter().map(|it| row.get(it).unwrap_or(&Cell::Null)) {
+                        let longer = |item| keys.iter().map(move |key| [&key[..], item].concat());
+                        keys = cell.items().chunks(1).flat_map(longer).collect();
+                    }
+                    for key in keys {
+                        groups.entry(key).or_default().push(row.clone());
+                    }
                 }
                 let row = |(key, members): (Vec<Cell>, Vec<Row>)| {
                     let reduced = reducers.iter().map(|it| (it.name.clone(), it.run(&members)));
@@ -176,14 +199,8 @@ impl Stage {
                 };
                 rows = groups.into_iter().map(row).collect();
             }
-            Self::Page { by, is_descending, offset, count } => {
-                if let Some(by) = by {
-                    let turn =
-                        |order: Ordering| if *is_descending { order.reverse() } else { order };
-                    rows.sort_by(|one, other| turn(one.get(by).cmp(&other.get(by))));
-                    rows.sort_by_key(|row| !row.contains_key(by));
-                }
-                rows = rows.into_iter().skip(*offset).take(*count).collect();
+            Self::Page { by, offset, count } => {
+                rows = sorted(rows, by).into_iter().skip(*offset).take(*count).collect();
             }
         }
         rows
@@ -192,40 +209,67 @@ impl Stage {
 
 impl Reducer {
     fn parse(rest: &mut &[Bytes]) -> Option<Self> {
-        let function = take_word(rest)?;
-        let known = ["COUNT", "SUM", "MIN", "MAX", "COUNT_DISTINCT", "TOLIST", "FIRST_VALUE"];
-        known.contains(&&*function).then_some(())?;
-        let property = if take_count(rest)? == 0 { None } else { Some(take_property(rest)?) };
-        Some(Self { function, property, name: take_alias(rest)? })
+        let function = take_word(rest).filter(|it| it != "RANDOM_SAMPLE")?;
+        Some(Self { function, arguments: take_properties(rest)?, name: take_alias(rest)? })
     }
 
     fn run(&self, rows: &[Row]) -> Cell {
-        let values: Vec<_> = rows.iter().map(|row| row.get(self.property.as_ref()?)).collect();
-        let present = || values.iter().flatten().copied().filter(|it| **it != Cell::Null);
-        let numbers = present().filter_map(Cell::halves);
-        let distinct: BTreeSet<_> = present().cloned().collect();
-        let count = |count: usize| Cell::Halves(2 * count.cast_signed() as i64);
+        let Some((name, options)) = self.arguments.split_first() else {
+            return Cell::count(rows.len());
+        };
+        let mut cells: Vec<_> = rows.iter().filter_map(|row| row.get(name)).collect();
+        cells.retain(|it| **it != Cell::Null);
+        cells.sort();
+        let numbers: Vec<_> = cells.iter().filter_map(|it| it.number()).collect();
+        let sum = |power| numbers.iter().map(|it| it.powi(power)).sum::<f64>();
         match &*self.function {
-            "COUNT" => count(rows.len()),
-            "SUM" => Cell::Halves(numbers.sum()),
-            "MIN" => Cell::Halves(numbers.min().unwrap_or(0)),
-            "MAX" => Cell::Halves(numbers.max().unwrap_or(0)),
-            "COUNT_DISTINCT" => count(distinct.len()),
-            "TOLIST" => Cell::List(distinct.into_iter().collect()),
-            _ => values[0].cloned().unwrap_or(Cell::Null),
+            "COUNT_DISTINCT" => Cell::count(BTreeSet::from_iter(cells).len()),
+            "TOLIST" => {
+                let items: BTreeSet<_> = cells.into_iter().flat_map(Cell::items).collect();
+                Cell::List(items.into_iter().cloned().collect())
+            }
+            "FIRST_VALUE" => {
+                let by = options.get(1..).map_or_default(order_of);
+                sorted(rows.to_vec(), &by)[0].remove(name).unwrap_or(Cell::Null)
+            }
+            _ if numbers.is_empty() => Cell::count(0),
+            "MIN" => numbers[0].into(),
+            "MAX" => numbers[numbers.len() - 1].into(),
+            "QUANTILE" if options == ["0.5"] => numbers[(numbers.len() - 1) / 2].into(),
+            "AVG" => (sum(1) / sum(0)).into(),
+            "STDDEV" => {
+                let pairs = sum(0) * (sum(0) - 1.0);
+                ((sum(0) * sum(2) - sum(1).powi(2)) / pairs.max(1.0)).sqrt().into()
+            }
+            _ => sum(1).into(),
         }
     }
 }
 
+impl From<f64> for Cell {
+    fn from(number: f64) -> Self {
+        Self::Number(ordered(number))
+    }
+}
+
 impl Cell {
-    fn halves(&self) -> Option<i64> {
-        if let Self::Halves(halves) = self { Some(*halves) } else { None }
+    pub(super) fn count(count: usize) -> Self {
+        f64::from(count as u32).into()
+    }
+
+    fn number(&self) -> Option<f64> {
+        let Self::Number(bits) = self else { return None };
+        Some(f64::from_bits(bits.unsigned_abs()) * if *bits < 0 { -1.0 } else { 1.0 })
+    }
+
+    fn items(&self) -> &[Self] {
+        if let Self::List(items) = self { items } else { std::slice::from_ref(self) }
     }
 
     fn print(self) -> String {
+        let rounded = |it| format!("{it:.11e}").parse::<f64>().expect("it is a number").to_string();
         match self {
-            Self::Null => "nil".into(),
-            Self::Halves(halves) => (f64::from(halves as i32) / 2.0).to_string(),
+            Self::Null | Self::Number(_) => self.number().map_or("nil".into(), rounded),
             Self::Text(text) => text,
             Self::List(items) => {
                 format!("[{}]", items.into_iter().map(Self::print).collect::<Vec<_>>().join(" "))
@@ -234,8 +278,25 @@ impl Cell {
     }
 }
 
-fn take_property(rest: &mut &[Bytes]) -> Option<String> {
-    Some(take_word(rest)?.strip_prefix('@')?.into())
+/// Rows that lack a name come last in both directions.
+fn sorted(mut rows: Vec<Row>, by: &Order) -> Vec<Row> {
+    for (name, is_descending) in by.iter().rev() {
+        rows.sort_by(|one, other| {
+            let order = one.get(name).cmp(&other.get(name));
+            if *is_descending { order.reverse() } else { order }
+        });
+        rows.sort_by_key(|row| !row.contains_key(name));
+    }
+    rows
+}
+
+/// Reads `name ASC|DESC ...`.
+fn order_of(words: &[String]) -> Order {
+    words.as_chunks().0.iter().map(|[name, order]| (name.clone(), order == "DESC")).collect()
+}
+
+fn take_properties(rest: &mut &[Bytes]) -> Option<Vec<String>> {
+    Some(take_list(rest)?.iter().map(|it| it.trim_start_matches('@').into()).collect())
 }
 
 fn take_alias(rest: &mut &[Bytes]) -> Option<String> {

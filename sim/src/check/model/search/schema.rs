@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-use super::{Contents, take_count, take_word};
+use super::vectors::{ELEMENTS, Shape};
+use super::{Contents, ordered, take_list, take_word};
 use crate::check::model::database::indexes::{INDEXED, SEARCHED};
 use crate::check::model::database::{Bytes, Database, Field, Value};
 
-const DIMENSIONS: usize = 2;
-/// The only options that a vector may have.
-const VECTOR: [&str; 7] = ["6", "TYPE", "FLOAT32", "DIM", "2", "DISTANCE_METRIC", "L2"];
 /// The default of Redis.
 const STOP_WORDS: &str = "a is the an and are as at be but by for if in into it no not of on or \
                           such that their then there these they this to was will with";
@@ -20,6 +18,7 @@ const STOP_WORDS: &str = "a is the an and are as at be but by for if in into it 
 pub(crate) struct Schema {
     is_on_json: bool,
     prefixes: Vec<String>,
+    stop_words: Vec<String>,
     attributes: Vec<Attribute>,
 }
 
@@ -29,15 +28,17 @@ struct Attribute {
     source: String,
     name: String,
     kind: Kind,
+    /// Whether it sorts in lower case.
+    is_folded: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Tag,
     Numeric,
-    Text,
+    Text { has_stems: bool },
     Geo,
-    Vector,
+    Vector { shape: Shape, is_product: bool },
 }
 
 /// A key whose values all fit.
@@ -61,6 +62,8 @@ pub(super) struct Values {
     pub(super) texts: Vec<Vec<String>>,
     /// As a hit returns it.
     pub(super) shown: Bytes,
+    /// As SORTBY sees it, and a stage without LOAD.
+    pub(super) sorted: Bytes,
 }
 
 impl Schema {
@@ -70,8 +73,9 @@ impl Schema {
         let is_on_json = take_all(rest, &["ON", "JSON"]);
         take_all(rest, &["ON", "HASH"]);
         take_all(rest, &["PREFIX"]).then_some(())?;
-        let prefixes = (0..take_count(rest)?).map(|_| take_word(rest));
-        let prefixes: Vec<_> = prefixes.collect::<Option<_>>()?;
+        let prefixes = take_list(rest)?;
+        let usual = || Some(STOP_WORDS.split(' ').map(String::from).collect());
+        let stop_words = if take_all(rest, &["STOPWORDS"]) { take_list(rest) } else { usual() }?;
         take_all(rest, &["SCHEMA"]).then_some(())?;
         let mut attributes = Vec::new();
         while !rest.is_empty() {
@@ -79,11 +83,19 @@ impl Schema {
         }
         let is_followed =
             !prefixes.is_empty() && prefixes.iter().all(|it| it.starts_with(SEARCHED));
-        is_followed.then_some(Self { is_on_json, prefixes, attributes })
+        is_followed.then_some(Self { is_on_json, prefixes, stop_words, attributes })
     }
 
     pub(super) fn kind_of(&self, name: &str) -> Option<Kind> {
         self.attributes.iter().find(|it| it.name == name).map(|it| it.kind)
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.attributes.iter().map(|it| it.name.clone()).collect()
+    }
+
+    pub(super) fn is_stop_word(&self, word: &String) -> bool {
+        self.stop_words.contains(word)
     }
 
     /// The keys with its prefixes and its type. One with a value that does not fit has `None`.
@@ -106,7 +118,7 @@ impl Schema {
         let mut values = BTreeMap::new();
         for attribute in &self.attributes {
             if let Some(field) = fields.get(attribute.source.as_bytes()) {
-                values.insert(attribute.name.clone(), Values::of_field(attribute.kind, field)?);
+                values.insert(attribute.name.clone(), Values::of_field(attribute, field)?);
             }
         }
         let whole = fields.iter().map(|(name, it)| (name.clone(), it.value.clone())).collect();
@@ -135,26 +147,44 @@ impl Attribute {
             "TAG" => Kind::Tag,
             "NUMERIC" => Kind::Numeric,
             "GEO" => Kind::Geo,
-            "TEXT" if take_all(rest, &["NOSTEM"]) => Kind::Text,
-            "VECTOR" if take_word(rest).is_some() && take_all(rest, &VECTOR) => Kind::Vector,
+            "TEXT" => Kind::Text { has_stems: !take_all(rest, &["NOSTEM"]) },
+            "VECTOR" => {
+                let [_, _, _, name, _, count, _, metric] = rest.split_off(..8)? else {
+                    return None;
+                };
+                let element = ELEMENTS.into_iter().find(|it| it.0.as_bytes() == name)?;
+                let shape =
+                    Shape { element, dimensions: str::from_utf8(count).ok()?.parse().ok()? };
+                (metric != b"COSINE")
+                    .then_some(Kind::Vector { shape, is_product: metric == b"IP" })?
+            }
             _ => return None,
         };
-        take_all(rest, &["SORTABLE"]);
-        Some(Self { source: source.into(), name, kind })
+        take_all(rest, &["INDEXMISSING"]);
+        let is_folded = take_all(rest, &["SORTABLE"]) && !take_all(rest, &["UNF"]) && !is_on_json;
+        Some(Self { source: source.into(), name, kind, is_folded })
     }
 }
 
 impl Values {
+    /// Integers that sort as its first number or text does, also after a change of their signs.
+    pub(super) fn rank(&self) -> Option<Vec<i64>> {
+        let bytes = |_| self.sorted.iter().map(|it| i64::from(*it)).chain([-1]).collect();
+        self.numbers.first().map(|it| vec![ordered(*it)]).or_else(|| self.texts.first().map(bytes))
+    }
+
     /// `None` if it does not fit.
-    fn of_field(kind: Kind, field: &Field) -> Option<Self> {
+    fn of_field(attribute: &Attribute, field: &Field) -> Option<Self> {
         let text = String::from_utf8_lossy(&field.value);
-        let mut values = Self { shown: field.value.clone(), ..Self::default() };
-        match kind {
+        let shown = field.value.clone();
+        let sorted = if attribute.is_folded { shown.to_ascii_lowercase() } else { shown.clone() };
+        let mut values = Self { shown, sorted, ..Self::default() };
+        match attribute.kind {
             Kind::Tag => values.tags = text.split(',').map(tag_of).collect(),
             Kind::Numeric => values.numbers.push(text.parse().ok()?),
-            Kind::Text => values.texts.push(words_of(&text)),
+            Kind::Text { .. } => values.texts.push(words_of(&text)),
             Kind::Geo => values.points.push(read_point(&text)?),
-            Kind::Vector => values.numbers = read_vector(&field.value)?,
+            Kind::Vector { shape, .. } => values.numbers = shape.read(&field.value)?,
         }
         Some(values)
     }
@@ -162,23 +192,20 @@ impl Values {
     /// The same for a member of a document. An array stands for its elements.
     fn of_member(kind: Kind, member: &Json) -> Option<Self> {
         let shown = member.as_str().map_or_else(|| member.to_string(), String::from);
-        let mut values = Self { shown: shown.into(), ..Self::default() };
+        let mut values =
+            Self { sorted: shown.clone().into(), shown: shown.into(), ..Self::default() };
         let elements = member.as_array().map_or(std::slice::from_ref(member), Vec::as_slice);
         for element in elements.iter().filter(|it| !it.is_null()) {
             match kind {
                 Kind::Tag => values.tags.push(tag_of(element.as_str()?)),
-                Kind::Numeric | Kind::Vector => values.numbers.push(element.as_f64()?),
-                Kind::Text => values.texts.push(words_of(element.as_str()?)),
+                Kind::Numeric | Kind::Vector { .. } => values.numbers.push(element.as_f64()?),
+                Kind::Text { .. } => values.texts.push(words_of(element.as_str()?)),
                 Kind::Geo => values.points.push(read_point(element.as_str()?)?),
             }
         }
-        (kind != Kind::Vector || values.numbers.len() == DIMENSIONS).then_some(values)
+        let Kind::Vector { shape, .. } = kind else { return Some(values) };
+        (values.numbers.len() == shape.dimensions).then_some(values)
     }
-}
-
-pub(super) fn read_vector(blob: &[u8]) -> Option<Vec<f64>> {
-    let coordinates = blob.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes).into());
-    (blob.len() == DIMENSIONS * size_of::<f32>()).then(|| coordinates.collect())
 }
 
 fn read_point(text: &str) -> Option<[f64; 2]> {
@@ -194,10 +221,6 @@ pub(super) fn tag_of(text: &str) -> String {
 pub(super) fn words_of(text: &str) -> Vec<String> {
     let words = text.split(|it: char| !it.is_alphanumeric()).map(str::to_lowercase);
     words.filter(|word| !word.is_empty()).collect()
-}
-
-pub(super) fn is_stop_word(word: &str) -> bool {
-    STOP_WORDS.split(' ').any(|it| it == word)
 }
 
 /// Takes these words, if they come next.

@@ -5,6 +5,7 @@
 //! client has got in the log of a partition, however late it arrives.
 
 mod backups;
+pub(crate) mod parts;
 mod subscription;
 mod timeline;
 mod tracking;
