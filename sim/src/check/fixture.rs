@@ -62,10 +62,12 @@ impl Fixture {
         Self::with(nodes, false)
     }
 
-    /// Nodes 1 and 2 of three have the entry `a`. Node 1 leads, and has committed it with digest 7.
-    pub(crate) fn with_commit() -> Self {
+    /// Nodes 1 and 2 of three have the entry `a`. Node 1 has committed it with digest 7.
+    pub(crate) fn with_commit(leader: Option<u32>) -> Self {
         let mut fixture = Self::new(3);
-        fixture.leads(1, 1);
+        if let Some(node) = leader {
+            fixture.leads(node, 1);
+        }
         fixture.store(&[1, 2], 1, b"a");
         fixture.commit(1, 1, 7);
         fixture

@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_goes_on_is_fine() {
-        Fixture::with_commit().clean();
+        Fixture::with_commit(Some(1)).clean();
     }
 
     #[test]

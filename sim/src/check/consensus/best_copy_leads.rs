@@ -69,7 +69,7 @@ mod tests {
 
     /// Nodes 1 and 2 have committed an entry. Then these nodes lose their disks, and one leads.
     fn unclean_election(lost: &[u32], winner: u32) -> Fixture {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(Some(1));
         for node in lost.iter().copied().map(NodeId) {
             fixture.checkers.crashed(node);
             fixture.checkers.disk_damaged(node);

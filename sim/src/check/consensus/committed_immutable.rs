@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn the_same_entry_committed_everywhere_is_fine() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.append(3, 2, b"x");
         fixture.replace(3, 1, 1, b"a");
         fixture.sync(3);
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn another_entry_committed_at_the_index_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.store(&[3], 2, b"x");
         fixture.commit(3, 1, 9);
         fixture.violates(NAME);
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn giving_up_a_committed_entry_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.cut(2, 1);
         fixture.violates(NAME);
     }
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn replacing_a_committed_entry_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.replace(2, 1, 2, b"b");
         fixture.violates(NAME);
     }

@@ -64,21 +64,21 @@ mod tests {
 
     #[test]
     fn a_leader_with_all_entries_is_fine() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(Some(1));
         fixture.leads(2, 2);
         fixture.clean();
     }
 
     #[test]
     fn a_leader_with_too_few_entries_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(Some(1));
         fixture.leads(3, 2);
         fixture.violates(NAME);
     }
 
     #[test]
     fn a_leader_with_other_entries_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(Some(1));
         fixture.append(3, 2, b"b");
         fixture.leads(3, 3);
         fixture.violates(NAME);

@@ -79,28 +79,28 @@ mod tests {
 
     #[test]
     fn equal_states_are_fine() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.commit(2, 1, 7);
         fixture.clean();
     }
 
     #[test]
     fn different_states_are_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.commit(2, 1, 78);
         fixture.violates(NAME);
     }
 
     #[test]
     fn a_state_that_changes_by_itself_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.change(1, |state| state.digest = 76);
         fixture.violates(NAME);
     }
 
     #[test]
     fn a_recovered_replica_must_come_to_the_same_state() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         for (index, digest) in [(Index(0), 0), (Index(1), 7)] {
             fixture.crash(1);
             let state = &mut fixture.replica(1).state;

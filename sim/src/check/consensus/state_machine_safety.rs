@@ -53,14 +53,14 @@ mod tests {
 
     #[test]
     fn applying_what_is_committed_is_fine() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.commit(2, 1, 7);
         fixture.clean();
     }
 
     #[test]
     fn applying_another_entry_is_found() {
-        let mut fixture = Fixture::with_commit();
+        let mut fixture = Fixture::with_commit(None);
         fixture.append(3, 2, b"b");
         fixture.commit(3, 1, 8);
         fixture.violates(NAME);

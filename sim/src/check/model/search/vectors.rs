@@ -39,9 +39,10 @@ impl Shape {
     /// `None` if it does not fit.
     pub(super) fn read(self, blob: &[u8]) -> Option<Vec<f64>> {
         let (_, width, bits) = self.element;
-        let number = |bytes| (0..4).find(|it| bits[*it as usize].to_le_bytes().starts_with(bytes));
+        let number =
+            |bytes| (0..4).find(|it: &u8| bits[usize::from(*it)].to_le_bytes().starts_with(bytes));
         (blob.len() == self.dimensions * width).then_some(())?;
-        blob.chunks(width).map(|bytes| number(bytes).map(|it: u32| it.into())).collect()
+        blob.chunks(width).map(|bytes| number(bytes).map(f64::from)).collect()
     }
 }
 
