@@ -139,14 +139,15 @@ fn draw_features(root: Seed, options: &mut Options) {
     small::draw(&mut Chance::new(root, stream::SMALL), options);
     options.workload.whole_driver = Chance::new(root, stream::WHOLE_DRIVER).chance(1, 3);
     options.workload.documents =
-        Chance::new(root, stream::DOCUMENTS).chance(1, 3) && options.workload.modelled > 0;
+        Chance::new(root, stream::DOCUMENTS).chance(1, 2) && options.workload.modelled > 0;
     searches::draw(&mut Chance::new(root, stream::SEARCHES), options);
     options.workload.goes_on = Chance::new(root, stream::GOES_ON).chance(3, 4);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.snapshot_sync = pick(overlap, &[0, MS / 20, MS, 8 * MS]);
 }
 
-fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
+/// Any of some values.
+pub(crate) fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
     from[chance.up_to(from.len() as u64 - 1) as usize]
 }
 
