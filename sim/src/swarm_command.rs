@@ -197,19 +197,7 @@ impl Swarm {
                 "FAILED: the search gave up more than {MOST_GIVEN_UP} % of the operations"
             ));
         }
-        let missing = sum.rows.missing();
-        if sum.seeds >= rows::ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !missing.is_empty() {
-            return Err(format!("FAILED: no seed has applied {}", missing.join(", ")));
-        }
-        let missed = sum.coverage.windows().missed();
-        if sum.seeds >= rows::ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !missed.is_empty() {
-            return Err(format!("FAILED: no seed has hit {}", missed.join(", ")));
-        }
-        let never = sum.coverage.meetings().never();
-        if sum.seeds >= ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !never.is_empty() {
-            return Err(format!("FAILED: these features have never met on a key: {never:?}"));
-        }
-        Ok(())
+        if self.plays_seeds_as_drawn() { check_coverage(sum) } else { Ok(()) }
     }
 
     /// Whether no flag changes the seeds, or chooses some of a kind.
@@ -298,6 +286,22 @@ fn passed(reports: &Reports) -> String {
 
 fn kind_of(finding: &Finding) -> &'static str {
     if finding.is_of_bound() { "bound" } else { "safety" }
+}
+
+/// Enough seeds together reach each pair of features, command, window and situation.
+fn check_coverage(sum: &Summary) -> Result<(), String> {
+    let never = sum.coverage.meetings().never();
+    if sum.seeds >= ENOUGH_SEEDS && !never.is_empty() {
+        return Err(format!("FAILED: these features have never met on a key: {never:?}"));
+    }
+    let situations = sum.coverage.iter().filter(|(_, count)| *count == 0);
+    let mut missed: Vec<_> = situations.map(|(situation, _)| format!("{situation:?}")).collect();
+    missed.extend(sum.coverage.windows().missed());
+    missed.extend(sum.rows.missing().iter().map(ToString::to_string));
+    if sum.seeds >= rows::ENOUGH_SEEDS && !missed.is_empty() {
+        return Err(format!("FAILED: no seed has reached {}", missed.join(", ")));
+    }
+    Ok(())
 }
 
 /// The text of a violation, without the name of its checker in front.
