@@ -97,7 +97,7 @@ impl Query {
                     query.count = take_count(&mut rest)?;
                 }
                 "RETURN" => {
-                    query.returned = Some(take_list(&mut rest).filter(|it| !it.is_empty())?)
+                    query.returned = Some(take_list(&mut rest).filter(|it| !it.is_empty())?);
                 }
                 "PARAMS" if take_count(&mut rest)? == 2 => vector = rest.split_off(..2)?.last()?,
                 _ => return None,
