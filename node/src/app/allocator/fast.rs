@@ -140,7 +140,9 @@ mod tests {
         // SAFETY: each block is used only within its layout, and is freed once.
         unsafe {
             let blocks: Vec<_> = (0..count).map(|_| std::hint::black_box(alloc(layout))).collect();
-            blocks.iter().for_each(|block| block.write_bytes(1, bytes));
+            for block in &blocks {
+                block.write_bytes(1, bytes);
+            }
             let freed = || blocks.iter().step_by(2).copied();
             freed().for_each(|block| dealloc(std::hint::black_box(block), layout));
             then();
