@@ -146,11 +146,11 @@ impl Swim {
             self.on_duplicate(from, header.incarnation, &datagram.updates, out);
             return;
         }
-        self.seeds.heard(from, header.node, header.incarnation);
         // The updates come first, so that the answer to the message takes them into account.
         for update in &datagram.updates {
             self.on_update(from, update, out);
         }
+        self.seeds.heard(from, header.node, &self.view);
         let subject = self.check_sender(from, header, &datagram.message, out);
         self.dispatch(header.node, from, subject, datagram.message, out);
     }

@@ -27,9 +27,9 @@ pub(crate) struct Seeds {
 #[derive(Debug)]
 struct Seed {
     address: SocketAddr,
-    /// The node that last sent a datagram from there, and its incarnation at that time. It may
-    /// advertise another address.
-    sender: Option<(NodeId, u64)>,
+    /// The member that last sent a datagram from there, and the address that it advertised then.
+    /// That may be another one.
+    sender: Option<(NodeId, SocketAddr)>,
 }
 
 impl Seeds {
@@ -58,10 +58,10 @@ impl Seeds {
         self.next_at = Some(self.next_at.map_or(now, |at| at.min(now)));
     }
 
-    /// Notes that an incarnation of `node` sent a datagram from the address `from`.
-    pub(crate) fn heard(&mut self, from: SocketAddr, node: NodeId, incarnation: u64) {
+    /// Notes that `node` sent a datagram from the address `from`.
+    pub(crate) fn heard(&mut self, from: SocketAddr, node: NodeId, view: &View) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.address == from) {
-            seed.sender = Some((node, incarnation));
+            seed.sender = view.member(node).map(|member| (node, member.address));
         }
     }
 
@@ -101,13 +101,11 @@ impl Seeds {
 impl Seed {
     /// Whether a live member is known there. One that left may return without knowing this node.
     fn is_joined(&self, view: &View) -> bool {
-        // A later incarnation may have moved, and left the address to another node.
-        let sender = self.sender.map(|(node, incarnation)| (view.member(node), incarnation));
-        let found = match sender {
-            Some((None, _)) => None,
-            Some((Some(member), heard)) if member.incarnation <= heard => Some(member),
-            _ => view.members().find(|member| member.address == self.address),
-        };
+        // A sender that has moved may have left the address to another node.
+        let sender = self.sender.and_then(|(node, advertised)| {
+            view.member(node).filter(|member| member.address == advertised)
+        });
+        let found = sender.or_else(|| view.members().find(|member| member.address == self.address));
         found.is_some_and(Member::is_live)
     }
 }
