@@ -77,6 +77,7 @@ impl Engine {
         self.rise(known, above, true, out);
         let context = &mut self.shared.context(out);
         self.partitions.each(context, |partition, context| partition.disk_forgot(missed, context));
+        self.ring.disk_forgot(context);
         // Then the real disk can still resume, if it returns in place of this one.
         let needs_repairs = self.partitions.replicas().all(|it| it.base.raft().damaged());
         if missed == Missed::TrustedLife && needs_repairs {

@@ -67,6 +67,14 @@ impl RingFollower {
         Self { me, saving, next, ask_at, askers, unsettled, leftovers, former, early, reports }
     }
 
+    /// The disk is an old copy, so the replicas that wait for their ring may lack promises too.
+    pub(super) fn disk_forgot(&mut self, context: &mut Context<'_>) {
+        for (id, copy) in &mut self.leftovers {
+            copy.damaged = true;
+            context.wal.mark_damaged(*id);
+        }
+    }
+
     /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
     pub(super) fn save_again(&mut self, ring: Ring) {
         self.next = Some(Arc::new(ring));
@@ -208,14 +216,10 @@ impl RingFollower {
             None if context.ring.holds(context.config.node, id) => {
                 if context.begun && context.wal.is_idle(id) {
                     let alone = context.ring.holds_alone(context.config.node, id);
-                    let replica = match self.leftovers.remove(&id) {
-                        Some(only_copy) if alone => Replica::revive(id, &only_copy, context),
-                        // It may be the last copy. But it has missed any news that its disk is old.
-                        Some(copy) if !copy.damaged => {
-                            let doubted = RecoveredPartition { damaged: true, ..copy };
-                            Replica::revive(id, &doubted, context)
-                        }
-                        _ => Replica::create(id, partition.deleted_at, context),
+                    let left = self.leftovers.remove(&id);
+                    let replica = match left.filter(|copy| alone || is_readable(copy)) {
+                        Some(copy) => Replica::revive(id, &copy, context),
+                        None => Replica::create(id, partition.deleted_at, context),
                     };
                     self.former.hand_to(partition.replica.insert(replica));
                     context.out.events.push(Event::ReplicaCreated { partition: id });
@@ -267,6 +271,14 @@ impl RingFollower {
             message::send(&mut context.out.sends, node.0, &message);
         }
         reports
+    }
+}
+
+/// Whether a copy has keys, without holes in its snapshot. It may be the last one that has.
+fn is_readable(copy: &RecoveredPartition) -> bool {
+    match &copy.snapshot {
+        Some((.., chunks)) => !chunks.iter().any(Vec::is_empty),
+        None => !copy.entries.is_empty(),
     }
 }
 
