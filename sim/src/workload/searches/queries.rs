@@ -76,7 +76,9 @@ impl Question {
         }
         let mut options = words(pick(chance, &["", "", "DIALECT 1 VERBATIM"]));
         if dialect == 2 {
-            options = [words("DIALECT 2 PARAMS 2 from"), vec![shape.blob(vector(chance))]].concat();
+            options = words(pick(chance, &["DIALECT 2", "DIALECT 2", "DIALECT 2 VERBATIM"]));
+            options.extend(words("PARAMS 2 from"));
+            options.push(shape.blob(vector(chance)));
         }
         Self { text, options, is_knn }
     }

@@ -157,7 +157,7 @@ fn fields(shape: Shape, chance: &mut Chance) -> Command {
 fn json(shape: Shape, chance: &mut Chance) -> Vec<u8> {
     let tags = pick(chance, &[r#""x""#, r#""Y""#, r#""x,y""#, r#"["x","z"]"#, "[]", "null"]);
     let number = if chance.chance(1, 16) { r#""many""# } else { pick(chance, &NUMBERS) };
-    let pairs = if chance.chance(1, 24) { 0 } else { shape.dimensions / 2 };
+    let pairs = shape.dimensions / 2 + usize::from(chance.chance(1, 24));
     let mut members = vec![
         format!(r#""t":{tags}"#),
         format!(r#""n":{number}"#),

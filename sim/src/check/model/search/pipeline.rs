@@ -210,7 +210,9 @@ impl Stage {
 impl Reducer {
     fn parse(rest: &mut &[Bytes]) -> Option<Self> {
         let function = take_word(rest).filter(|it| it != "RANDOM_SAMPLE")?;
-        Some(Self { function, arguments: take_properties(rest)?, name: take_alias(rest)? })
+        let arguments = take_properties(rest)?;
+        let is_known = function != "QUANTILE" || arguments.last()? == "0.5";
+        is_known.then_some(Self { function, arguments, name: take_alias(rest)? })
     }
 
     fn run(&self, rows: &[Row]) -> Cell {
@@ -235,7 +237,7 @@ impl Reducer {
             _ if numbers.is_empty() => Cell::count(0),
             "MIN" => numbers[0].into(),
             "MAX" => numbers[numbers.len() - 1].into(),
-            "QUANTILE" if options == ["0.5"] => numbers[(numbers.len() - 1) / 2].into(),
+            "QUANTILE" => numbers[(numbers.len() - 1) / 2].into(),
             "AVG" => (sum(1) / sum(0)).into(),
             "STDDEV" => {
                 let pairs = sum(0) * (sum(0) - 1.0);
