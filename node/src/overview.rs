@@ -1,6 +1,12 @@
 //! The state of a cluster, as `GET /status` returns it and `driftless status` prints it.
 
+pub mod undo;
+
+use driftless_core::Keyspace;
+use driftless_core::placement::KeyspaceSet;
 use serde::{Deserialize, Serialize};
+
+use undo::UndoRecord;
 
 /// The reply of `GET /status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,6 +30,9 @@ pub struct Report {
     /// The latest flushes that the running nodes have received, oldest first.
     #[serde(default)]
     pub flushes: Vec<FlushFacts>,
+    /// The latest undos of flushes that the running nodes have recorded, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undos: Vec<UndoRecord>,
     /// The members of the ring that the other lists lack, because the reporting node has not heard
     /// of them since its start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -38,7 +47,8 @@ pub struct Report {
 pub struct IndexFacts {
     /// Its name. One with control characters, a backslash or invalid UTF-8 has escapes like `\xff`.
     pub name: String,
-    /// `ready`, `building` or `out-of-memory`: the worst state among the replicas.
+    /// `ready`, `building` or `out-of-memory`: the worst state among the replicas. In a cluster, it
+    /// is `unavailable` while a partition is not served.
     pub state: String,
     /// How much of it the slowest replica has built.
     pub percent: u8,
@@ -48,6 +58,12 @@ pub struct IndexFacts {
     pub failures: u64,
     /// Bytes of memory in all replicas.
     pub memory_bytes: u64,
+    /// Bytes of memory in the leaders, as in `FT.INFO`. Nodes of release 0.7.0 do not tell.
+    #[serde(default)]
+    pub size_bytes: Option<u64>,
+    /// Whether the leader of some partition has not reported, so that the counts may be too low.
+    #[serde(default)]
+    pub partial: bool,
 }
 
 /// A `FLUSHALL` or `FLUSHDB` that a client has sent.
@@ -65,6 +81,20 @@ pub struct FlushFacts {
     pub user: String,
     /// The address of the client.
     pub address: String,
+    /// The Unix time at which `driftless restore` has brought back its keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undone_ms: Option<u64>,
+}
+
+impl FlushFacts {
+    /// The keyspaces that it empties.
+    pub fn keyspaces(&self) -> KeyspaceSet {
+        if self.command == "FLUSHDB" {
+            KeyspaceSet::default().with(Keyspace(self.keyspace))
+        } else {
+            KeyspaceSet::ALL
+        }
+    }
 }
 
 /// The role, the disk space, the history and the progress of a node.

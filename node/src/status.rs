@@ -18,6 +18,7 @@ pub(crate) mod indexes;
 mod loading;
 mod machine_zone;
 mod names;
+mod page_clients;
 mod progress;
 mod recent_errors;
 mod recent_events;
@@ -56,6 +57,7 @@ pub(crate) use health::named;
 pub(crate) use histories::HistoryFacts;
 pub(crate) use loading::{Loading, Reading};
 pub(crate) use names::announced_host;
+pub(crate) use page_clients::PageClient;
 pub(crate) use progress::Progress;
 pub(crate) use recent_errors::AgedError;
 
@@ -86,6 +88,7 @@ pub(crate) struct NodeStatus {
     pub(crate) machine_zone: machine_zone::MachineZone,
     pub(crate) start: start::Start,
     pub(crate) early_clients: EarlyClients,
+    pub(crate) page_clients: page_clients::PageClients,
     /// Tells that an engine has got other users.
     pub(crate) users_changed: Notify,
     /// As in INFO. It is set when the engines start.
@@ -244,6 +247,7 @@ impl NodeStatus {
             machine_zone: machine_zone::MachineZone::default(),
             start: start::Start::default(),
             early_clients: EarlyClients::default(),
+            page_clients: page_clients::PageClients::default(),
             users_changed: Notify::new(),
             run_id: OnceLock::new(),
             spare_cores: (0..engines).map(|_| AtomicU64::new(0)).collect(),

@@ -213,7 +213,7 @@ fn run_settled(mut cli: Cli) -> ExitCode {
         };
     }
     let is_long = cli.load.is_some() || cli.save.is_some();
-    let progress = is_long.then(|| Progress::new("connecting", Unit::Bytes(None), "the server"));
+    let progress = is_long.then(|| Progress::new("connecting", Unit::Nothing, "the server"));
     let connected = connect_to_any(&mut cli);
     drop(progress);
     let connection = match connected {

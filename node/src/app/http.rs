@@ -81,8 +81,23 @@ impl Exchange {
     /// Returns the body of a response. A refused login has the kind `PermissionDenied`, and an
     /// unknown path `NotFound`.
     pub(super) fn get(self, path: &str) -> io::Result<impl Read + use<>> {
+        self.send("GET", path, "")
+    }
+
+    /// Sends JSON, with the errors of [`Exchange::get`].
+    pub(super) fn post(mut self, path: &str, body: &Value) -> io::Result<()> {
+        let body = body.to_string();
+        let length = body.len();
+        self.headers = format!(
+            "{}content-type: application/json\r\ncontent-length: {length}\r\n",
+            self.headers
+        );
+        self.send("POST", path, &body).map(drop)
+    }
+
+    fn send(self, method: &str, path: &str, body: &str) -> io::Result<impl Read + use<>> {
         let Self { mut link, headers } = self;
-        link.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())?;
+        link.write_all(format!("{method} {path} HTTP/1.0\r\n{headers}\r\n{body}").as_bytes())?;
         link.flush()?;
         let mut response = BufReader::with_capacity(64 << 10, link);
         let mut head = response.by_ref().lines();
@@ -96,7 +111,7 @@ impl Exchange {
         };
         let problem: Value = serde_json::from_reader(response).unwrap_or_default();
         let detail = problem["detail"].as_str().or(problem["reason"].as_str()).unwrap_or(&first);
-        let text = format!("GET {path}: {detail}");
+        let text = format!("{method} {path}: {detail}");
         Err(io::Error::new(kind, Refusal { text, body: problem }))
     }
 }

@@ -88,11 +88,13 @@ fn retained_line(details: &[NodeDetails]) -> Option<String> {
 }
 
 fn flush_line(
-    FlushFacts { at_ms, node, command, keyspace, user, address, .. }: &FlushFacts,
+    FlushFacts { at_ms, node, command, keyspace, user, address, undone_ms }: &FlushFacts,
 ) -> String {
     let at = calendar::show(WallTime(*at_ms));
     let of = if command == "FLUSHDB" { format!(" of keyspace {keyspace}") } else { String::new() };
-    format!("{command}{of} at {at}, from {user} at {address} through node {node}")
+    let undone = undone_ms.map(|it| calendar::show(WallTime(it)));
+    let undone = undone.map_or_default(|it| format!("; undone at {it}"));
+    format!("{command}{of} at {at}, from {user} at {address} through node {node}{undone}")
 }
 
 /// The last backup of a node that writes some.
@@ -130,7 +132,8 @@ fn show(report: &Report, output: &Output) {
     retained_line(details).inspect(|line| say!("{line}"));
     history_from_ms.map(history_line).inspect(|line| say!("{line}"));
     for flush in flushes {
-        output.quote("33", &flush_line(flush));
+        let colour = if flush.undone_ms.is_some() { "32" } else { "33" };
+        output.quote(colour, &flush_line(flush));
     }
     for note in notes {
         output.quote("33", note);
@@ -170,20 +173,27 @@ fn show_eventual(eventual: &EventualOverview, nodes: &[NodeOverview]) {
     say!("{}", status::table(&headings, &nodes.iter().map(row).collect::<Vec<_>>()));
 }
 
-const INDEX_HEADINGS: [&str; 6] = ["index", "state", "built", "documents", "failures", "memory"];
+const INDEX_HEADINGS: [&str; 7] =
+    ["index", "state", "built", "documents", "failures", "size", "in all replicas"];
 
 /// The characters of a name that the table shows, because the longest name widens every row.
 const INDEX_NAME_WIDTH: usize = 48;
 
-fn index_row(index: &IndexFacts) -> [String; 6] {
+fn index_row(index: &IndexFacts) -> [String; 7] {
     let name = &index.name;
     let cut = name.char_indices().nth(INDEX_NAME_WIDTH);
+    let counted = |number: Option<u64>, text: fn(u64) -> String| match number {
+        Some(number) if !index.partial => text(number),
+        Some(number @ 1..) => format!(">= {}", text(number)),
+        _ => "-".to_owned(),
+    };
     [
         cut.map_or_else(|| name.clone(), |(at, _)| format!("{}...", &name[..at])),
         index.state.clone(),
         format!("{}%", index.percent),
-        index.documents.to_string(),
-        index.failures.to_string(),
+        counted(Some(index.documents), |it| it.to_string()),
+        counted(Some(index.failures), |it| it.to_string()),
+        counted(index.size_bytes, size),
         size(index.memory_bytes),
     ]
 }

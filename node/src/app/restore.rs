@@ -6,12 +6,16 @@
 //! **Invariant: each key appears whole or not at all, and only if it is missing at that moment.**
 //! So clients may go on writing, and an interrupted run can simply be repeated. Only `--replace`
 //! lifts the second half.
+//!
+//! A finished undo of a flush is not repeated unless the user asks for that, because the keys that
+//! are missing by then were deleted on purpose.
 
 mod goal;
 mod indexes;
 mod large;
 mod nodes;
 mod plan;
+mod small;
 mod spool;
 mod tally;
 mod target;
@@ -23,10 +27,12 @@ use std::time::Duration;
 
 use driftless::backup::{Format, Writer};
 use driftless::offline::Sources;
+use driftless::overview::undo::{FlushTime, UndoRecord, Undone};
 use driftless::{calendar, clock};
 use driftless_core::command::contents::{Dumped, each_key};
 use driftless_core::command::glob;
 use driftless_core::ids::{KEYSPACES, Key};
+use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::Ring;
 use driftless_core::{Keyspace, WallTime};
 
@@ -51,7 +57,18 @@ const PATIENCE: Duration = Duration::from_secs(15);
 
 const MIGRATING: &str = "a migration was unfinished at that time, so keys and TTLs were not final: choose a time after its cutover";
 
+const ALSO_DELETED: &str = "this also brings back keys that were deleted on purpose since then.";
+
 const ONLY_EVENTUAL: &str = "no flushed key is found, and eventual keyspaces have no history: load a backup with `driftless cli --load`";
+
+/// The part of an earlier time that a restore brings back.
+struct Past {
+    sources: Sources,
+    time: WallTime,
+    keyspaces: KeyspaceSet,
+    /// When an earlier run has brought back all of it.
+    undone_at: Option<WallTime>,
+}
 
 /// The old keys that a restore has found.
 struct Found {
@@ -87,6 +104,9 @@ pub(crate) struct Restore {
     /// Also give existing keys their old values
     #[arg(long)]
     replace: bool,
+    /// Undo a flush once more, which also brings back the keys that were deleted after its undo
+    #[arg(long)]
+    again: bool,
     /// Do not ask
     #[arg(short, long)]
     yes: bool,
@@ -98,7 +118,7 @@ pub(crate) struct Restore {
     list: bool,
     /// Change nothing, and write the old keys to a backup, which may end in .gz or .rdb
     #[arg(long, short, value_name = "FILE")]
-    #[arg(conflicts_with_all = ["replace", "yes", "dry_run", "list"])]
+    #[arg(conflicts_with_all = ["replace", "again", "yes", "dry_run", "list"])]
     output: Option<PathBuf>,
     /// Directory for the copies of the nodes' files [default: that for temporary files]
     #[arg(long, value_name = "DIR")]
@@ -122,7 +142,8 @@ impl Restore {
         let nodes = Nodes::discover(access, &contact)?;
         let mut target = Target::connect(access, nodes.redis_addresses())?;
         let until = self.until.map(|it| it.resolve(target.now()));
-        let now = target.now().max(clock::wall());
+        let begun = target.now();
+        let now = begun.max(clock::wall());
         let goal = Goal::new(until, self.keyspace, nodes.flushes(), now)?;
         let flushed = goal.sent.filter(|_| self.last_flush).and_then(goal::keyspace_of);
         if let Some(keyspace) = self.keyspace.or(flushed).filter(|it| nodes.is_eventual(*it)) {
@@ -144,12 +165,25 @@ impl Restore {
         for Keyspace(number) in &lost {
             eprintln!("Warning: keyspace {number} is eventual, so its flushed keys stay lost.");
         }
+        let record = sources.undo().map(|undo| goal.record(undo, begun));
+        let keyspaces = sources.undo().map_or(goal.keyspaces(), |it| it.keyspaces);
+        let mut past = Past { sources, time, keyspaces, undone_at: None };
+        let undone = record.and_then(|record| self.earlier_undo(&record, nodes.undos()));
+        if let Some(undone) = &undone {
+            past.leave_out(undone, &ring);
+        }
         let Found { keys, gaps, mut losses } = match &self.output {
-            Some(path) => self.write_file(&sources, time, path)?,
-            None => self.write_keys(&sources, time, &ring, &spool, &contact.server, &mut target)?,
+            Some(path) => self.write_file(&past, path)?,
+            None => self.write_keys(&past, &ring, &spool, &contact.server, &mut target)?,
         };
-        if keys == 0 && !lost.is_empty() {
+        if keys == 0 && !lost.is_empty() && undone.is_none() {
             return Err(ONLY_EVENTUAL.into());
+        }
+        let has_undone = self.restores_all() && gaps.notes.is_empty() && past.undone_at.is_none();
+        if let Some(record) = record.filter(|_| has_undone)
+            && let Err(error) = nodes.record(&record)
+        {
+            eprintln!("Warning: no node has recorded this undo, so do not repeat it: {error}");
         }
         if !gaps.notes.is_empty() {
             eprintln!("driftless: the old keys may be incomplete: {gaps}");
@@ -164,13 +198,35 @@ impl Restore {
         Ok(gaps.notes.is_empty() && losses.is_empty())
     }
 
-    fn write_file(&self, sources: &Sources, time: WallTime, path: &Path) -> Result<Found, Failure> {
+    /// Whether old keys get their old names in the cluster, or would without `--dry-run`.
+    fn is_in_place(&self) -> bool {
+        self.output.is_none() && self.prefix.is_none()
+    }
+
+    /// Whether all keys of its keyspaces are back after this run.
+    fn restores_all(&self) -> bool {
+        self.is_in_place() && self.pattern == "*" && !self.dry_run
+    }
+
+    /// The earlier undo of the same flush, if this run would repeat a part of it unasked.
+    fn earlier_undo(&self, own: &UndoRecord, records: &[UndoRecord]) -> Option<Undone> {
+        if self.again || !self.is_in_place() {
+            return None;
+        }
+        let time = FlushTime::Logged(own.logged_ms);
+        let undone = Undone::find(records, time, own.flushed.map(KeyspaceSet))?;
+        let repeated = undone.restored.among(KeyspaceSet(own.restored));
+        (!repeated.is_empty()).then_some(undone)
+    }
+
+    fn write_file(&self, past: &Past, path: &Path) -> Result<Found, Failure> {
+        let time = past.time;
         let name = export::name_of(path)?;
         let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
         let mut writer = Writer::create(path, Format::of_name(path), time.0).map_err(failed)?;
         let mut indexes = OldIndexes::default();
         let gaps =
-            self.each_old_key(sources, &mut indexes, |Dumped { key, payload, expires_at }| {
+            self.each_old_key(past, &mut indexes, |Dumped { key, payload, expires_at }| {
                 writer.key(key.keyspace.0, key.name, payload, expires_at).map_err(failed)
             })?;
         indexes.all().iter().try_for_each(|index| writer.index(index)).map_err(failed)?;
@@ -182,8 +238,7 @@ impl Restore {
 
     fn write_keys(
         &self,
-        sources: &Sources,
-        time: WallTime,
+        past: &Past,
         ring: &Ring,
         spool: &Spool,
         server: &Server,
@@ -193,12 +248,12 @@ impl Restore {
         let mut batch = Batch::default();
         let mut planned = Tally::new(self.list);
         let mut indexes = OldIndexes::default();
-        let gaps = self.each_old_key(sources, &mut indexes, |dumped| {
+        let gaps = self.each_old_key(past, &mut indexes, |dumped| {
             let keys = batch.add(OldKey::new(dumped));
             self.judge(keys, ring, target, &mut plan, &mut planned)
         })?;
         self.judge(batch.take(), ring, target, &mut plan, &mut planned)?;
-        self.show_plan(&planned, time);
+        self.show_plan(&planned, past.time);
         let mut found = Found { keys: planned.total(), gaps, losses: Vec::new() };
         if let count @ 1.. = planned.count(Fate::Eventual) {
             found.losses.push(format!("Keys whose keyspace has become eventual: {count}."));
@@ -211,7 +266,11 @@ impl Restore {
             say!("There is nothing to restore.");
             return Ok(found);
         }
-        eprintln!("Warning: this also brings back keys that were deleted on purpose since then.");
+        match past.undone_at.map(repetition) {
+            Some(refusal) if self.dry_run => eprintln!("Warning: {refusal}"),
+            Some(refusal) => return Err(format!("nothing was changed: {refusal}").into()),
+            None => eprintln!("Warning: {ALSO_DELETED}"),
+        }
         if self.dry_run {
             say!("Nothing was changed: this is a dry run.");
             return Ok(found);
@@ -258,24 +317,21 @@ impl Restore {
     }
 
     /// Whether all of keyspace 0 comes back under its old names. Its indexes then come too.
-    fn wants_indexes(&self, sources: &Sources) -> bool {
-        self.keyspace.is_none_or(|it| it == 0)
-            && sources.undo().is_none_or(|it| it.keyspaces.has(Keyspace(0)))
-            && self.pattern == "*"
-            && self.prefix.is_none()
+    fn wants_indexes(&self, past: &Past) -> bool {
+        past.keyspaces.has(Keyspace(0)) && self.pattern == "*" && self.prefix.is_none()
     }
 
     /// Visits the wanted keys of the earlier time, collects the wanted indexes, and then tells what
     /// they may lack.
     fn each_old_key(
         &self,
-        sources: &Sources,
+        past: &Past,
         indexes: &mut OldIndexes,
         mut each: impl FnMut(Dumped<'_>) -> Result<(), Failure>,
     ) -> Result<Gaps, Failure> {
         let progress = Progress::new("rebuilding", Unit::Keys, "the next partitions");
-        let gaps = export::each_store(sources, |_, store, now| {
-            if self.wants_indexes(sources) {
+        let gaps = export::each_store(&past.sources, |_, store, now| {
+            if self.wants_indexes(past) {
                 indexes.add(store);
             }
             each_key(store, now, store.skew(), |dumped| {
@@ -290,8 +346,7 @@ impl Restore {
                         Err(MIGRATING.into())
                     };
                 }
-                let is_wanted = self.keyspace.is_none_or(|it| it == dumped.key.keyspace.0)
-                    && sources.undo().is_none_or(|it| it.keyspaces.has(dumped.key.keyspace))
+                let is_wanted = past.keyspaces.has(dumped.key.keyspace)
                     && glob::matches(self.pattern.as_bytes(), dumped.key.name, false);
                 if !is_wanted {
                     return Ok(());
@@ -342,24 +397,51 @@ impl Restore {
     ) -> io::Result<()> {
         let progress = Progress::new("restoring", Unit::Bytes(Some(plan.bytes())), "the cluster");
         plan.each_batch(|keys| {
-            let bytes = keys.iter().map(OldKey::bytes).sum();
             let now = target.now();
             let (ended, keys): (Vec<_>, Vec<_>) =
                 keys.into_iter().partition(|it| it.has_ended(now));
             for key in &ended {
                 tally.add(key, &Fate::Expired.into());
+                progress.advance(key.bytes());
             }
             let (large, small): (Vec<_>, Vec<_>) = keys.into_iter().partition(large::is_large);
-            for (key, outcome) in small.iter().zip(target.restore(&small, self.replace)?) {
+            let outcomes = small::restore(target, &small, self.replace, &progress)?;
+            for (key, outcome) in small.iter().zip(outcomes) {
                 tally.add(key, &outcome);
             }
             for key in &large {
-                tally.add(key, &large::restore(target, key, ring.partitioning(), self.replace)?);
+                let partitioning = ring.partitioning();
+                let outcome = large::restore(target, key, partitioning, self.replace, &progress)?;
+                tally.add(key, &outcome);
             }
-            progress.advance(bytes);
             Ok(())
         })
     }
+}
+
+impl Past {
+    /// Leaves out the keyspaces that an earlier run has restored, unless no other one is left.
+    fn leave_out(&mut self, undone: &Undone, ring: &Ring) {
+        let at = WallTime(undone.at_ms);
+        let left = undone.left(self.keyspaces, ring.eventual_keyspaces());
+        if left.is_empty() {
+            self.undone_at = Some(at);
+            return;
+        }
+        for Keyspace(number) in self.keyspaces.among(undone.restored).iter() {
+            eprintln!("Keyspace {number} is left out: {}", repetition(at));
+        }
+        self.keyspaces = left;
+    }
+}
+
+/// Why a flush is not undone twice.
+fn repetition(undone_at: WallTime) -> String {
+    format!(
+        "this flush was undone at {}. A second run would revert deletions since then, and needs \
+         --again",
+        calendar::show(undone_at)
+    )
 }
 
 fn confirms(keys: u64, indexes: usize) -> io::Result<bool> {

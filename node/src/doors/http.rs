@@ -44,6 +44,7 @@ mod slow_log;
 mod status;
 pub(super) mod tools;
 mod undo;
+mod undo_records;
 
 use std::sync::Arc;
 
@@ -111,6 +112,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/status", get(status::status))
         .route("/files", get(files::list))
         .route("/files/{engine}/{name}", get(files::read))
+        .route("/undos", post(undo_records::add))
         .route("/health", get(health::ready))
         .route("/health/live", get(health::alive))
         .route("/health/ready", get(health::ready))
@@ -152,6 +154,7 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(sessions.clone());
         request.extensions_mut().insert(hang_up.clone());
+        page::mark_navigation(&mut request);
         let is_read = request.method().is_safe();
         let status = sessions.status().clone();
         let hang_up = hang_up.clone();

@@ -13,10 +13,12 @@ use super::context::Context;
 use crate::bounds::Bounds;
 use crate::local_client::{CommandError, Login, Session};
 use crate::memory::Meter;
-use crate::status::NodeStatus;
+use crate::status::{NodeStatus, PageClient};
 
 /// The header, or metadata of gRPC, with the acknowledgement level of a request.
 const ACK: &str = "ack";
+/// The header that marks the requests of the status page.
+pub(super) const OF_PAGE: &str = "driftless-page";
 /// Idle sessions of one connection.
 const MOST_IDLE: usize = 16;
 
@@ -26,15 +28,23 @@ pub(super) struct Sessions {
     context: Arc<Context>,
     addresses: (String, String),
     pub(super) meter: Arc<Meter>,
-    /// Sessions that no request uses, each with its login.
-    idle: Mutex<Vec<(Option<Login>, Session)>>,
+    /// Sessions that no request uses, each with its owner.
+    idle: Mutex<Vec<(Owner, Session)>>,
+}
+
+/// The client for which a session was opened.
+#[derive(Debug, Default)]
+struct Owner {
+    login: Option<Login>,
+    /// Present if that client is the status page.
+    _page: Option<PageClient>,
 }
 
 /// A session for the duration of one request.
 #[derive(Debug)]
 pub(super) struct SessionGuard<'a> {
     sessions: &'a Sessions,
-    login: Option<Login>,
+    owner: Owner,
     session: Option<Session>,
 }
 
@@ -73,12 +83,12 @@ impl Sessions {
     async fn with_login(&self, headers: &HeaderMap) -> Result<SessionGuard<'_>, CommandError> {
         let login = login(headers)?;
         let known = self.take(login.as_ref());
-        let mut session = match known {
-            Some(session) => session,
-            None => self.open(login.as_ref()).await?,
+        let (owner, mut session) = match known {
+            Some(known) => known,
+            None => self.open(login, headers.contains_key(OF_PAGE)).await?,
         };
         session.begin_response(&self.meter);
-        Ok(SessionGuard { sessions: self, login, session: Some(session) })
+        Ok(SessionGuard { sessions: self, owner, session: Some(session) })
     }
 
     /// Checks that the headers authenticate a client. Requests that need no engine use this.
@@ -97,21 +107,26 @@ impl Sessions {
         self.context.runtime_settings.bounds()
     }
 
-    fn take(&self, login: Option<&Login>) -> Option<Session> {
+    fn take(&self, login: Option<&Login>) -> Option<(Owner, Session)> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         // The engine closes the sessions of users that were changed or deleted.
         idle.retain_mut(|(_, session)| session.is_open());
-        let at = idle.iter().position(|(given, _)| given.as_ref() == login)?;
-        Some(idle.swap_remove(at).1)
+        let at = idle.iter().position(|(owner, _)| owner.login.as_ref() == login)?;
+        Some(idle.swap_remove(at))
     }
 
-    async fn open(&self, login: Option<&Login>) -> Result<Session, CommandError> {
+    async fn open(
+        &self,
+        login: Option<Login>,
+        is_page: bool,
+    ) -> Result<(Owner, Session), CommandError> {
         let (peer, local) = self.addresses.clone();
+        let page = is_page.then(|| self.context.status.page_clients.add(&peer));
         let mut session = self.context.local_clients.open(peer, local);
-        if let Some(login) = login {
+        if let Some(login) = &login {
             session.run_uncounted(&["AUTH", &login.user, &login.password]).await?;
         }
-        Ok(session)
+        Ok((Owner { login, _page: page }, session))
     }
 }
 
@@ -140,7 +155,7 @@ impl Drop for SessionGuard<'_> {
         if let Some(session) = session
             && idle.len() < MOST_IDLE
         {
-            idle.push((self.login.take(), session));
+            idle.push((std::mem::take(&mut self.owner), session));
         }
     }
 }

@@ -66,6 +66,7 @@ pub(crate) fn sum(parts: impl IntoIterator<Item = IndexFacts>) -> Vec<IndexFacts
         sum.documents += part.documents;
         sum.failures += part.failures;
         sum.memory_bytes += part.memory_bytes;
+        sum.size_bytes = sum.size_bytes.zip(part.size_bytes).map(|(some, more)| some + more);
         if sum.state == IndexState::Ready.name() || lacks_memory(&part) {
             sum.state = part.state;
         }
@@ -77,7 +78,7 @@ pub(crate) fn lacks_memory(index: &IndexFacts) -> bool {
     index.state == IndexState::OutOfMemory.name()
 }
 
-/// Only a leader counts the documents, so that the sum over all nodes has each once.
+/// Only a leader counts documents and size, so that the sum over all nodes has them once.
 fn facts_of(index: &IndexStatus<'_>, leads: bool) -> IndexFacts {
     IndexFacts {
         name: printable(index.name),
@@ -86,6 +87,8 @@ fn facts_of(index: &IndexStatus<'_>, leads: bool) -> IndexFacts {
         documents: if leads { index.documents } else { 0 },
         failures: if leads { index.failures } else { 0 },
         memory_bytes: index.memory as u64,
+        size_bytes: Some(if leads { index.memory as u64 } else { 0 }),
+        partial: false,
     }
 }
 

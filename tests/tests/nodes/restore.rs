@@ -160,7 +160,7 @@ fn a_restore_changes_only_what_it_has_shown_and_was_allowed() {
     let bytes: usize = cmd("MEMORY").arg("USAGE").arg("sparse").query(&mut client).unwrap();
     assert!(bytes < 100_000 && client.bitcount("sparse") == Ok(2), "{bytes}");
     assert_eq!(cmd("DBSIZE").query(&mut client), Ok(4));
-    expect(restore(&["--yes", "--replace"], ""), 0, &["4 to overwrite", "5 of 5 keys"]);
+    expect(restore(&["--yes", "--replace", "--again"], ""), 0, &["4 to overwrite", "5 of 5 keys"]);
     assert_eq!((client.get("changed"), client.llen("large")), (Ok(1), Ok(3_000)));
     assert_eq!(cmd("ACL").arg("USERS").query(&mut client), Ok(vec!["default".to_owned()]));
     let metrics = get(cluster.http_address(0), "/metrics").body;

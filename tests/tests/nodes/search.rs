@@ -1,5 +1,6 @@
 //! Search indexes on real nodes: what a query sees, an undone flush, and what operators see.
 
+use std::collections::HashMap;
 use std::io::{ErrorKind, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -176,7 +177,7 @@ fn an_undone_flush_brings_the_indexes_back() {
     let skipped = "\"renewed\" is skipped: it exists with another definition";
     expect(undo(&[]), 0, &["the index \"kept\" is restored", skipped]);
     assert_eq!([count(client, "kept"), count(client, "renewed")], [2, 0]);
-    expect(undo(&["--replace"]), 0, &["the index \"renewed\" is restored"]);
+    expect(undo(&["--replace", "--again"]), 0, &["the index \"renewed\" is restored"]);
     assert_eq!(count(client, "renewed"), 2);
 
     let file = cluster.log_path(0).with_file_name("flushed.rdb");
@@ -211,6 +212,43 @@ fn the_status_and_the_metrics_show_each_index_whatever_its_name_is() {
         let line = format!("\ndriftless_index_built_percent{{index=\"{name}\"}} 100\n");
         assert!(metrics.contains(&line), "{line} in {metrics}");
     }
+}
+
+#[test]
+fn the_status_has_the_size_of_ft_info_and_no_counts_without_a_majority() {
+    let mut cluster = Cluster::start(3, &["--partitions=4", "--patience-ms=30s"]);
+    let client = &mut client(&cluster, 0);
+    command("FT.CREATE books SCHEMA title TEXT").exec(client).unwrap();
+    let mut writes = redis::pipe();
+    for number in 0..500 {
+        writes.hset(number, "title", format!("volume{number}"));
+    }
+    writes.exec(client).unwrap();
+    let http = cluster.http_address(0);
+    let index = || get(http, "/status").json()["indexes"][0].clone();
+    let row = |cluster: &Cluster| {
+        let said = run(cluster, &["status"], "").1;
+        let row = said.lines().find(|line| line.trim_start().starts_with("books "))?;
+        Some(row.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    until("both agree with FT.INFO", || {
+        let mut info: HashMap<String, redis::Value> =
+            command("FT.INFO books").query(client).ok()?;
+        let mebibytes: f64 =
+            redis::from_redis_value(info.remove("total_index_memory_sz_mb")?).ok()?;
+        let index = index();
+        let size = index["size_bytes"].as_u64()?;
+        let all = index["memory_bytes"].as_u64()?;
+        let is_equal = (index["size_bytes"].as_f64()? / 1_048_576.0 - mebibytes).abs() < 0.001;
+        let expected = format!("books ready 100% 500 0 {} kB {} kB", size / 1_000, all / 1_000);
+        (is_equal && all > 2 * size && row(&cluster)? == expected).then_some(())
+    });
+
+    cluster.kill(1);
+    cluster.kill(2);
+    until("nothing is counted", || row(&cluster).filter(|it| it.contains(" - - - ")));
+    until("it serves no queries", || (index()["state"] == "unavailable").then_some(()));
+    assert_eq!(index()["partial"], true);
 }
 
 #[test]

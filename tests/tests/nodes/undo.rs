@@ -7,8 +7,8 @@ use std::thread;
 
 use driftless::clock;
 use driftless_core::WallTime;
-use driftless_tests::cluster::{Cluster, until};
-use driftless_tests::http::get;
+use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::http::{get, request};
 use driftless_tests::ring;
 use redis::{Commands as _, cmd, pipe};
 
@@ -95,6 +95,121 @@ fn no_write_that_raced_a_flush_stays_missing() {
         expect(undo(&cluster, &[]), 0, &["keys were flushed at", "keys are restored"]);
         assert_eq!(cmd("DBSIZE").query(&mut client), Ok(count.into_inner()), "{partitions}");
     }
+}
+
+/// The lines of `status` on flushes: for each, whether it is undone.
+fn undone(cluster: &Cluster) -> Vec<bool> {
+    let said = run(cluster, &["status"], "").1;
+    let is_flush = |line: &&str| line.starts_with("FLUSH") || line.starts_with("keys were flushed");
+    said.lines().filter(is_flush).map(|line| line.contains("; undone at 2")).collect()
+}
+
+#[test]
+fn an_undo_is_repeated_only_on_request() {
+    let cluster = Cluster::start_steady(1, &[]);
+    send(&cluster, "MSET a 1 b 2; FT.CREATE books SCHEMA title TEXT; FLUSHALL");
+    expect(undo(&cluster, &["--pattern=a"]), 0, &["1 of 1 keys"]);
+    expect(undo(&cluster, &["--prefix=old:"]), 0, &["2 of 2 keys"]);
+    expect(run(&cluster, &["restore", "--last-flush", "--dry-run"], ""), 0, &["dry run"]);
+    assert_eq!(undone(&cluster), [false], "none of these has brought all keys back");
+    expect(undo(&cluster, &[]), 0, &["1 of 1 keys"]);
+    assert_eq!(undone(&cluster), [true]);
+    expect(undo(&cluster, &[]), 0, &["nothing to restore"]);
+
+    let refusal = ["nothing was changed: this flush was undone at 2", "--again"];
+    send(&cluster, "FT.DROPINDEX books");
+    expect(undo(&cluster, &[]), 1, &refusal);
+    send(&cluster, "DEL a");
+    for flags in [&[][..], &["-n0"], &["--pattern=a"], &["--replace"]] {
+        expect(undo(&cluster, flags), 1, &refusal);
+    }
+    let sent = get(cluster.http_address(0), "/status").json()["flushes"][0]["at_ms"].to_string();
+    expect(run(&cluster, &["restore", "--until", &sent, "--yes"], ""), 1, &refusal);
+    expect(run(&cluster, &["restore", "--last-flush", "--dry-run"], ""), 0, &["needs --again"]);
+    assert_eq!(client(&cluster, 0).exists("a"), Ok(false));
+    expect(undo(&cluster, &["--prefix=older:"]), 0, &["2 of 2 keys"]);
+    expect(undo(&cluster, &["--again"]), 0, &["1 of 1 keys"]);
+
+    send(&cluster, "FLUSHALL");
+    assert_eq!(undone(&cluster), [true, false]);
+    expect(undo(&cluster, &[]), 0, &["6 of 6 keys"]);
+}
+
+#[test]
+fn an_undo_leaves_out_the_keyspaces_that_are_back() {
+    let cluster = Cluster::start_steady(1, &[]);
+    send(&cluster, "SET a 1; SELECT 1; SET b 1; FLUSHALL");
+    expect(undo(&cluster, &["-n0"]), 0, &["1 of 1 keys"]);
+    assert_eq!(undone(&cluster), [false]);
+    send(&cluster, "DEL a");
+    expect(undo(&cluster, &[]), 0, &["Keyspace 0 is left out", "1/\"b\"", "1 of 1 keys"]);
+    assert_eq!(client(&cluster, 0).exists("a"), Ok(false));
+    assert_eq!(undone(&cluster), [true]);
+}
+
+#[test]
+fn the_record_of_an_undo_outlasts_crashes_and_the_node_that_got_the_flush() {
+    let mut cluster = Cluster::start(3, &["--patience-ms=30s"]);
+    send_to(&cluster, 2, "MSET a 1 b 2; FLUSHALL");
+    (0..3).for_each(|at| cluster.await_caught_up(at));
+    // This node misses the undo.
+    cluster.kill(0);
+    let port = cluster.address(2).port().to_string();
+    let words = ["restore", "--last-flush", "--yes", "-p", &port];
+    let output = std::process::Command::new(binary()).args(words).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    (1..3).for_each(|at| cluster.kill(at));
+    (0..2).for_each(|at| cluster.restart(at));
+    until("a key is deleted", || client(&cluster, 0).del::<_, ()>("a").ok());
+    until("the flush is shown as undone", || (undone(&cluster) == [true]).then_some(()));
+    expect(undo(&cluster, &[]), 1, &["this flush was undone at"]);
+}
+
+#[test]
+fn only_an_administrator_records_an_undo() {
+    let cluster = Cluster::start_steady(1, &[]);
+    send(&cluster, "ACL SETUSER ann on >a ~* +@all -@admin");
+    let record = format!(r#"{{"at_ms":{0},"logged_ms":{0},"restored":1}}"#, u64::MAX);
+    let post = |login| {
+        let headers = [("authorization", login), ("content-type", "application/json")];
+        request(cluster.http_address(0), "POST", "/undos", &headers, record.as_bytes()).status
+    };
+    assert_eq!([post("Bearer ann:a"), post("Bearer default:")], [403, 200]);
+    let undos = &get(cluster.http_address(0), "/status").json()["undos"];
+    assert_eq!(undos.as_array().map(Vec::len), Some(1), "{undos}");
+    assert!(undos[0]["at_ms"].as_u64().unwrap() <= clock::wall().0, "{undos}");
+}
+
+#[test]
+fn restored_keys_share_their_syncs_under_a_small_maxmemory() {
+    const KEYS: u64 = 3_000;
+    for partitions in ["--partitions=1", "--partitions=4"] {
+        let cluster = Cluster::start_steady(1, &["--maxmemory=32mb", partitions]);
+        let pairs: Vec<_> = (0..KEYS).map(|number| (number, "value")).collect();
+        cmd("MSET").arg(pairs).exec(&mut client(&cluster, 0)).unwrap();
+        send(&cluster, "FLUSHALL");
+        let syncs = || -> u64 {
+            let stats = get(cluster.http_address(0), "/stats").json();
+            let counts = stats["latency"]["fsync"].as_array().unwrap();
+            counts.iter().map(|count| count.as_u64().unwrap()).sum()
+        };
+        let before = syncs();
+        expect(undo(&cluster, &[]), 0, &["3000 of 3000 keys"]);
+        let needed = syncs() - before;
+        assert!((1..KEYS / 20).contains(&needed), "{needed} syncs with {partitions}");
+    }
+}
+
+#[test]
+fn a_refused_key_does_not_keep_others_from_coming_back() {
+    let cluster = Cluster::start_steady(1, &[]);
+    send(&cluster, "MSET a 1 b 2 secret 3; FLUSHALL; SET b 4");
+    send(&cluster, "ACL SETUSER ann on >a +@all %R~* ~a ~b");
+    let said = ["1 of 2 keys are restored", "0/\"secret\" (NOPERM"];
+    expect(undo(&cluster, &["--user=ann", "--password=a"]), 1, &said);
+    assert_eq!(client(&cluster, 0).mget(&["a", "b"]), Ok(vec![1, 4]));
+    assert_eq!(undone(&cluster), [false]);
+    expect(undo(&cluster, &[]), 0, &["1 of 1 keys"]);
 }
 
 #[test]

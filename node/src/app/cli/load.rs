@@ -110,7 +110,7 @@ fn keeping_alive<T>(connection: &mut Connection, work: impl FnOnce() -> T) -> T 
 }
 
 fn open_and_check(cli: &Cli, path: &Path, mut admission: Admission) -> io::Result<Input> {
-    let progress = Progress::new("opening", Unit::Bytes(None), "the file");
+    let progress = Progress::new("opening", Unit::Nothing, "the file");
     let mut input = Input::open_via(cli.s3_endpoint.as_deref(), path)?;
     drop(progress);
     if input.bytes().is_some() {

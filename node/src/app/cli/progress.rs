@@ -20,6 +20,8 @@ pub(crate) enum Unit {
     /// Bytes, of this many if that is known.
     Bytes(Option<u64>),
     Keys,
+    /// It cannot tell how far it has come.
+    Nothing,
 }
 
 /// The progress of one task. Dropping it clears the bar.
@@ -43,6 +45,7 @@ impl Progress {
                 (ProgressBar::no_length(), "{prefix} {spinner} {bytes}  {bytes_per_sec}{msg}")
             }
             Unit::Keys => (ProgressBar::no_length(), "{prefix} {spinner} {human_pos} keys{msg}"),
+            Unit::Nothing => (ProgressBar::no_length(), "{prefix} {spinner}{msg}"),
         };
         let style = ProgressStyle::with_template(style).expect("a fixed template is valid");
         let bar = bar.with_style(style).with_prefix(task);
@@ -97,12 +100,13 @@ fn watch(bar: &ProgressBar, unit: Unit, awaited: &Mutex<&'static str>, ended: &R
         if bar.is_hidden() && tick % LINE_TICKS == 0 {
             let done = match unit {
                 Unit::Bytes(Some(all)) => {
-                    format!("{} of {}", HumanBytes(position), HumanBytes(all))
+                    format!(", {} of {}", HumanBytes(position), HumanBytes(all))
                 }
-                Unit::Bytes(None) => HumanBytes(position).to_string(),
-                Unit::Keys => format!("{position} keys"),
+                Unit::Bytes(None) => format!(", {}", HumanBytes(position)),
+                Unit::Keys => format!(", {position} keys"),
+                Unit::Nothing => String::new(),
             };
-            eprintln!("Progress: {}, {done}{waiting}", bar.prefix());
+            eprintln!("Progress: {}{done}{waiting}", bar.prefix());
         }
         bar.set_message(waiting);
         bar.tick();

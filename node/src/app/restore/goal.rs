@@ -5,10 +5,14 @@ use std::path::PathBuf;
 use driftless::calendar::show;
 use driftless::offline::{Copies, Sources, Tell};
 use driftless::overview::FlushFacts;
-use driftless_core::offline::WhichFlush;
+use driftless::overview::undo::UndoRecord;
+use driftless_core::offline::{Undo, WhichFlush};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::Ring;
 use driftless_core::{Keyspace, WallTime};
+
+/// A flush that is logged this long after the last listed one is another one, such as a script's.
+const SAME_FLUSH_MS: u64 = 5_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Goal<'a> {
@@ -52,6 +56,28 @@ impl<'a> Goal<'a> {
         let earlier = all.iter().rfind(is_apart)?;
         let keyspace = keyspace_of(earlier).map_or_default(|it| format!(" -n {it}"));
         Some(format!("--until {}{keyspace}", show(WallTime(earlier.at_ms))))
+    }
+
+    /// The keyspaces that the user asks for.
+    pub(super) fn keyspaces(&self) -> KeyspaceSet {
+        self.keyspaces
+    }
+
+    /// The record of a run that has begun at `begun`, once it has undone this flush.
+    pub(super) fn record(&self, undo: &Undo, begun: WallTime) -> UndoRecord {
+        let sent = self.sent.filter(|it| {
+            undo.at.0 <= it.at_ms + SAME_FLUSH_MS
+                && it.keyspaces().among(self.keyspaces) == undo.keyspaces
+        });
+        // The logs tell only which of the wanted keyspaces the flush has emptied.
+        let logged = (self.keyspaces == KeyspaceSet::ALL).then_some(undo.keyspaces);
+        UndoRecord {
+            at_ms: begun.0,
+            logged_ms: undo.at.0,
+            sent_ms: sent.map(|it| it.at_ms),
+            flushed: sent.map(FlushFacts::keyspaces).or(logged).map(|it| it.0),
+            restored: undo.keyspaces.0,
+        }
     }
 
     /// No copies yet, in an empty folder.

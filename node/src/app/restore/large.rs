@@ -14,13 +14,14 @@ use super::plan::OldKey;
 use super::tally::{Fate, Outcome};
 use super::target::{Target, is_refusal};
 use crate::app::cli::load::large::{LargeKeys, saves_memory};
+use crate::app::cli::progress::Progress;
 use crate::app::replay::{Words, batch_bytes, borrowed, owned, request_limit};
 use crate::app::resp::{Answer, Connection, unexpected};
 
 /// Half of the smallest request that a node may be limited to.
-const MOST_BYTES: u64 = 512 << 10;
+pub(super) const MOST_BYTES: u64 = 512 << 10;
 /// A transaction takes no further part after this many commands.
-const MOST_WRITES: usize = 1_000;
+pub(super) const MOST_WRITES: usize = 1_000;
 /// Milliseconds that a draft outlives its last part.
 const DRAFT_TTL: &[u8] = b"600000";
 
@@ -34,13 +35,21 @@ pub(super) fn restore(
     key: &OldKey,
     partitioning: &Partitioning,
     replaces: bool,
+    progress: &Progress,
 ) -> io::Result<Outcome> {
+    // The parts of a key may have more bytes than its payload, and may be sent twice.
+    let mut unreported = key.bytes();
+    let mut advance = |bytes: u64| {
+        let bytes = bytes.min(unreported);
+        unreported -= bytes;
+        progress.advance(bytes);
+    };
     let mut drafts = Vec::new();
     let outcome = target.persist(key.keyspace, |connection| {
         // A part of an earlier attempt may still be on its way, so each attempt has its own draft.
         let draft = draft_name(&key.name, partitioning)?;
         drafts.push(draft.clone());
-        match build(connection, &draft, key)
+        match build(connection, &draft, key, &mut advance)
             .and_then(|()| rename(connection, &draft, key, replaces))
         {
             Err(error) if is_refusal(&error) => Ok(Outcome::failed(error.to_string())),
@@ -49,6 +58,7 @@ pub(super) fn restore(
     })?;
     target
         .persist(key.keyspace, |it| it.ask_all(drafts.iter().map(|draft| [b"DEL", &draft[..]])))?;
+    advance(key.bytes());
     Ok(outcome)
 }
 
@@ -60,7 +70,12 @@ fn draft_name(name: &[u8], partitioning: &Partitioning) -> io::Result<Vec<u8>> {
     Ok((0..u32::MAX).map(candidate).find(is_beside).expect("some tag has each slot"))
 }
 
-fn build(connection: &mut Connection, draft: &[u8], key: &OldKey) -> io::Result<()> {
+fn build(
+    connection: &mut Connection,
+    draft: &[u8],
+    key: &OldKey,
+    advance: &mut impl FnMut(u64),
+) -> io::Result<()> {
     let most = batch_bytes(request_limit(connection)?);
     let mut bitmaps = LargeKeys::new(key.keyspace);
     let mut draft = TempKey { name: draft, has_begun: false, writes: Vec::new(), bytes: 0 };
@@ -71,6 +86,7 @@ fn build(connection: &mut Connection, draft: &[u8], key: &OldKey) -> io::Result<
         }
         draft.writes.extend(bitmaps.take(part, |_| true).unwrap_or_else(|| vec![owned(part)]));
         draft.bytes += bytes;
+        advance(bytes as u64);
         Ok(())
     })?;
     draft.extend(connection)

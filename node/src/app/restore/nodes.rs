@@ -1,20 +1,22 @@
-//! Finds the nodes of a cluster, and copies their files.
+//! Finds the nodes of a cluster, copies their files, and leaves the record of an undo with them.
 
 use std::io::{self, Read};
 use std::net::IpAddr;
 
 use driftless::disk::live::{Listed, Listing};
 use driftless::offline::{Copies, Remote, Sources};
+use driftless::overview::undo::UndoRecord;
 use driftless::overview::{FlushFacts, NodeOverview, Report};
 use driftless_core::NodeId;
 use driftless_core::ring::Ring;
+use serde_json::json;
 
 use super::goal::Goal;
 use super::spool::Spool;
 use crate::app::Failure;
 use crate::app::cli::progress::{Progress, Unit};
 use crate::app::contact::{Contact, Door, Reached, run_id};
-use crate::app::http::Access;
+use crate::app::http::{Access, Exchange};
 use crate::app::server::Server;
 
 /// The members of a cluster.
@@ -29,7 +31,7 @@ pub(super) struct Nodes<'a> {
     hidden: Vec<u32>,
 }
 
-/// A way to the files of a node.
+/// A way to the HTTP routes of a node.
 #[derive(Clone, Copy)]
 enum Route<'a> {
     /// Through whichever node answers at this address for Redis clients.
@@ -105,6 +107,30 @@ impl<'a> Nodes<'a> {
         &self.report.flushes
     }
 
+    /// The latest undos that the nodes have recorded.
+    pub(super) fn undos(&self) -> &[UndoRecord] {
+        &self.report.undos
+    }
+
+    /// Leaves a record at each node that is up. One is enough, because the status asks all nodes.
+    pub(super) fn record(&self, record: &UndoRecord) -> io::Result<()> {
+        let mut outcome = Err(io::Error::other("no node with an HTTP port is up"));
+        let is_up = |node: &&NodeOverview| matches!(node.state.as_str(), "alive" | "suspect");
+        for node in self.report.overview.nodes.iter().filter(is_up) {
+            let Some(http_port) = self.http_port(node) else { continue };
+            for route in self.routes(node, http_port) {
+                let opened = route.open(self.access, "/undos");
+                let sent = opened.and_then(|(exchange, path)| exchange.post(&path, &json!(record)));
+                let has_arrived = sent.is_ok();
+                outcome = outcome.or(sent);
+                if has_arrived {
+                    break;
+                }
+            }
+        }
+        outcome
+    }
+
     /// A flush across partitions is acknowledged before their logs have it. A read of all
     /// partitions waits for that. If it fails, the files will show what is missing.
     pub(super) fn await_flush(&self) {
@@ -138,7 +164,7 @@ impl<'a> Nodes<'a> {
             for node in &self.report.overview.nodes {
                 self.copy(node, &mut copies, spool)?;
             }
-            let progress = Progress::new("reading the logs", Unit::Bytes(None), "their end");
+            let progress = Progress::new("reading the logs", Unit::Nothing, "their end");
             let opened = goal.open(&copies, &mut |text| progress.say(text));
             if opened.is_ok() || !copies.stop_sparing() {
                 return Ok(opened?);
@@ -149,8 +175,7 @@ impl<'a> Nodes<'a> {
     /// Other replicas can stand in for a node, so its failure is only a warning. Even a node that
     /// counts as dead is asked: it may only be cut off from the given one.
     fn copy(&self, node: &NodeOverview, copies: &mut Copies, spool: &Spool) -> Result<(), Failure> {
-        let details = self.report.details.iter().find(|it| it.node == node.node);
-        let Some(http_port) = details.and_then(|it| it.http_port) else {
+        let Some(http_port) = self.http_port(node) else {
             warn_left_out(node.node, "it has no HTTP port");
             return Ok(());
         };
@@ -172,6 +197,10 @@ impl<'a> Nodes<'a> {
             warn_left_out(node.node, &failures.join("; at its own address: "));
         }
         Ok(())
+    }
+
+    fn http_port(&self, node: &NodeOverview) -> Option<u16> {
+        self.report.details.iter().find(|it| it.node == node.node)?.http_port
     }
 
     /// The ways to a node, in the order to try them.
@@ -206,14 +235,22 @@ fn is_loopback(host: &str) -> bool {
     host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
 }
 
+impl Route<'_> {
+    /// Connects, and returns the path to ask for on that connection.
+    fn open(self, access: Access<'_>, path: &str) -> io::Result<(Exchange, String)> {
+        Ok(match self {
+            Self::Relayed { host, port, node } => {
+                (access.at_redis_port(host, port)?, format!("{path}?node={node}"))
+            }
+            Self::Direct { host, port } => (access.at_http_port(host, port)?, path.to_owned()),
+        })
+    }
+}
+
 impl Files<'_> {
     fn get(&self, path: &str) -> io::Result<impl Read + use<>> {
-        match self.route {
-            Route::Relayed { host, port, node } => {
-                self.access.at_redis_port(host, port)?.get(&format!("{path}?node={node}"))
-            }
-            Route::Direct { host, port } => self.access.at_http_port(host, port)?.get(path),
-        }
+        let (exchange, path) = self.route.open(self.access, path)?;
+        exchange.get(&path)
     }
 }
 

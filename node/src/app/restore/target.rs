@@ -8,7 +8,6 @@ use driftless::answer::is_for_now;
 use driftless_core::WallTime;
 
 use super::plan::OldKey;
-use super::tally::{Fate, Outcome};
 use crate::app::http::Access;
 use crate::app::replay::{Words, number, owned};
 use crate::app::resp::{Answer, Connection, unexpected};
@@ -44,29 +43,13 @@ impl<'a> Target<'a> {
 
     /// Whether each of some keys of one keyspace exists.
     pub(super) fn exist(&mut self, keys: &[OldKey]) -> io::Result<Vec<bool>> {
-        let answers = self.run(keys, |key| owned(&[b"EXISTS", &key.name]))?;
+        let answers = self.run(&Vec::from_iter(keys), |key| owned(&[b"EXISTS", &key.name]))?;
         let exists = |answer| match answer {
             Answer::Integer(count) => Ok(count > 0),
             Answer::Error(text) => Err(io::Error::other(text)),
             _ => Err(unexpected()),
         };
         answers.into_iter().map(exists).collect()
-    }
-
-    /// Creates some keys of one keyspace, each with one command.
-    pub(super) fn restore(&mut self, keys: &[OldKey], replaces: bool) -> io::Result<Vec<Outcome>> {
-        let answers = self.run(keys, |OldKey { name, payload, expires_at, .. }| {
-            let deadline = expires_at.unwrap_or(0).to_string();
-            let mut words = owned(&[b"RESTORE", name, deadline.as_bytes(), payload, b"ABSTTL"]);
-            words.extend(replaces.then(|| b"REPLACE".to_vec()));
-            words
-        })?;
-        let outcome = |answer| match answer {
-            Answer::Error(text) if text.starts_with("BUSYKEY") => Fate::Exists.into(),
-            Answer::Error(text) => Outcome::failed(text),
-            _ => Fate::Restored.into(),
-        };
-        Ok(answers.into_iter().map(outcome).collect())
     }
 
     /// Repeats a step in a keyspace until it succeeds, or a node refuses it for good.
@@ -100,9 +83,9 @@ impl<'a> Target<'a> {
     }
 
     /// Sends one command for each key, until each has an answer that lasts.
-    fn run(
+    pub(super) fn run(
         &mut self,
-        keys: &[OldKey],
+        keys: &[&OldKey],
         command: impl Fn(&OldKey) -> Words,
     ) -> io::Result<Vec<Answer>> {
         let Some(first) = keys.first() else { return Ok(Vec::new()) };
@@ -111,7 +94,7 @@ impl<'a> Target<'a> {
             let open: Vec<usize> = (0..keys.len()).filter(|at| answers[*at].is_none()).collect();
             let mut places = open.iter();
             let mut outcome = Ok(());
-            connection.call_each(open.iter().map(|at| command(&keys[*at])), |answer| {
+            connection.call_each(open.iter().map(|at| command(keys[*at])), |answer| {
                 let at = places.next().expect("each command has one answer");
                 match answer {
                     Answer::Error(text) if may_pass(&text) => outcome = Err(io::Error::other(text)),
@@ -130,6 +113,7 @@ pub(super) fn is_refusal(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::Other && !may_pass(&error.to_string())
 }
 
-fn may_pass(error: &str) -> bool {
+/// Whether another attempt may succeed after this error.
+pub(super) fn may_pass(error: &str) -> bool {
     is_for_now(error) || error.starts_with("UNKNOWN")
 }

@@ -1,7 +1,8 @@
 //! What `driftless status` says about the past of a node, kept across restarts: how far its history
-//! reaches, the latest flushes of its clients, and the last one that it has applied.
+//! reaches, the latest flushes of its clients, the last one that it has applied, and the undos.
 //!
-//! No restore depends on it. So it is written in the background, and never synced.
+//! A restore finds the keys without it, and each node records an undo. So it is written in the
+//! background, and never synced.
 
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
@@ -16,11 +17,14 @@ use serde::{Deserialize, Serialize};
 use super::lock;
 use crate::disk::private_draft;
 use crate::overview::FlushFacts;
+use crate::overview::undo::UndoRecord;
 use crate::system::SMALL_STACK;
 
 pub(in crate::disk) const LEDGER: &str = "history.json";
 /// A snapshot may hide a flush, so it serves only for times that are this much later.
 const UNCERTAIN_MS: u64 = 1_000;
+/// Enough to undo two flushes one keyspace at a time.
+const MOST_UNDOS: usize = 32;
 
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
@@ -41,6 +45,9 @@ struct Facts {
     /// No flush from this Unix time on has lost a file that it had pinned.
     #[serde(default)]
     flushes_whole_from_ms: u64,
+    /// Oldest first.
+    #[serde(default)]
+    undos: VecDeque<UndoRecord>,
     #[serde(skip)]
     is_unsaved: bool,
 }
@@ -70,6 +77,10 @@ impl Ledger {
 
     pub(crate) fn flushes(&self) -> Vec<FlushFacts> {
         lock(&self.facts).flushes.iter().cloned().collect()
+    }
+
+    pub(crate) fn undos(&self) -> Vec<UndoRecord> {
+        lock(&self.facts).undos.iter().copied().collect()
     }
 
     pub(crate) fn flushed_ms(&self) -> Option<u64> {
@@ -109,7 +120,18 @@ impl Ledger {
                 keyspace: flush.keyspace.0,
                 user: flush.user.clone(),
                 address: flush.address.clone(),
+                undone_ms: None,
             });
+        });
+    }
+
+    /// Notes that `driftless restore` has undone a flush.
+    pub(crate) fn note_undo(self: &Arc<Self>, record: UndoRecord) {
+        self.change(|Facts { undos, .. }| {
+            if undos.len() >= MOST_UNDOS {
+                undos.pop_front();
+            }
+            undos.push_back(record);
         });
     }
 

@@ -106,7 +106,11 @@ async fn count(context: &Context) -> Result<Counted, CommandError> {
         other => return Err(unexpected(&other)),
     };
     let ports = context.status.members().get(&context.node).map(|member| member.ports);
-    let origin = Origin { node: cluster::name(context.node), ports: ports.unwrap_or_default() };
+    let origin = Origin {
+        node: cluster::name(context.node),
+        ports: ports.unwrap_or_default(),
+        pages: context.status.page_clients.addresses().into_iter().collect(),
+    };
     let reuse = Duration::from_millis((list.len() / BYTES_A_MILLISECOND) as u64);
     // A long list would hold up the other clients of the doors.
     let condense = move || Summary::of(&String::from_utf8_lossy(&list), &origin, NODE_ROWS);

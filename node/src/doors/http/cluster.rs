@@ -293,6 +293,8 @@ pub(super) fn own_stats(context: &Context) -> Value {
     });
     add_cpu(context, &mut stats);
     stats["indexes"] = json!(context.status.indexes.facts());
+    stats["undos"] = json!(ledger.undos());
+    stats["page_clients"] = context.status.page_clients.addresses().len().into();
     stats["now_ms"] = crate::clock::wall().0.into();
     stats["client_limit_reached"] = json!(context.runtime_settings.reached_limit());
     drift::add_settings(context, &mut stats);

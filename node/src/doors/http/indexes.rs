@@ -11,9 +11,18 @@ use crate::status::indexes::{lacks_memory, sum};
 
 type Stats = BTreeMap<NodeId, Option<Value>>;
 
-/// Each index, over all nodes that have answered.
-pub(super) fn of_cluster(stats: &Stats) -> Vec<IndexFacts> {
-    sum(stats.values().flatten().flat_map(of_node))
+/// Each index, over all nodes that have answered. Those lead `led` of the partitions.
+pub(super) fn of_cluster(stats: &Stats, partitions: &[Value], led: u64) -> Vec<IndexFacts> {
+    // A query needs all partitions, whatever the replicas have built.
+    let is_served = partitions.iter().all(|partition| partition["served"] == true);
+    let mut indexes = sum(stats.values().flatten().flat_map(of_node));
+    for index in &mut indexes {
+        index.partial = led < partitions.len() as u64;
+        if !is_served {
+            "unavailable".clone_into(&mut index.state);
+        }
+    }
+    indexes
 }
 
 /// A sentence for each index that a node has no memory for.

@@ -12,12 +12,13 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use serde_json::{Value, json};
 
+use super::problem::Problem;
 use super::rights::Right;
 use super::{Authenticated, command_stats, eventual, history, status, undo};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::doors::hang_up::HangUp;
-use crate::doors::session::Sessions;
+use crate::doors::session::{OF_PAGE, Sessions};
 
 /// Time between two events.
 const EVERY: Duration = Duration::from_secs(1);
@@ -29,11 +30,14 @@ const SETTLED: u64 = 2_000;
 /// `GET /live`
 pub(super) async fn live(
     State(context): State<Arc<Context>>,
-    _: Authenticated,
+    allowed: Result<Authenticated, Problem>,
     Extension(sessions): Extension<Arc<Sessions>>,
     Extension(hang_up): Extension<HangUp>,
     headers: HeaderMap,
 ) -> Response {
+    if let Err(problem) = allowed {
+        return refuse(&context, &headers, problem).await;
+    }
     let subscriber = Subscriber {
         context,
         sessions,
@@ -59,6 +63,15 @@ pub(super) async fn live(
     (head, Body::from_stream(messages)).into_response()
 }
 
+/// The page asks for a login by itself. A browser would open its dialog at each attempt to connect.
+async fn refuse(context: &Context, headers: &HeaderMap, problem: Problem) -> Response {
+    let mut response = status::explain(context, headers, problem).await.into_response();
+    if headers.contains_key(OF_PAGE) {
+        response.headers_mut().remove(header::WWW_AUTHENTICATE);
+    }
+    response
+}
+
 /// A client of `GET /live`.
 struct Subscriber {
     hang_up: HangUp,
@@ -79,7 +92,7 @@ impl Subscriber {
     async fn state(&mut self) -> Value {
         let (mut state, report) = status::gather(&self.context).await;
         let nodes = state["nodes"].as_array().map_or(&[][..], Vec::as_slice);
-        let flushes = undo::recent(&self.context, nodes, &report.flushes);
+        let flushes = undo::recent(&self.context, nodes, &report);
         state["undo"] = json!(flushes);
         state["eventual_layout"] = eventual::layout(&self.context.status.ring()).into();
         let events = self.context.status.events_after(self.last_event);

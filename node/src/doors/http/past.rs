@@ -4,6 +4,7 @@ use driftless_core::ring::Ring;
 use driftless_core::{NodeId, WallTime};
 use serde_json::Value;
 
+use super::undo_records::Undos;
 use crate::calendar::show;
 use crate::disk::Ledger;
 use crate::overview::{FlushFacts, NodeDetails};
@@ -37,11 +38,16 @@ pub(super) fn flushes<'a>(
 /// A note on the last flush that some nodes have applied, if none of them has received it.
 pub(super) fn unlisted_flush<'a>(
     stats: impl Iterator<Item = &'a Value> + Clone,
+    undos: &Undos<'_>,
     now: WallTime,
 ) -> Option<String> {
-    let at = show(WallTime(unlisted_flush_ms(stats, now)?));
+    let at_ms = unlisted_flush_ms(stats, now)?;
+    let at = show(WallTime(at_ms));
+    let undone = undos.of_unlisted(at_ms).map(WallTime);
+    let undone = undone.map_or_default(|it| format!("; undone at {}", show(it)));
     Some(format!(
-        "keys were flushed at {at}, by a script, or through a node that is down or was replaced"
+        "keys were flushed at {at}, by a script, or through a node that is down or was \
+         replaced{undone}"
     ))
 }
 
@@ -100,9 +106,9 @@ mod tests {
     #[test]
     fn clocks_that_differ_neither_invent_nor_hide_a_flush() {
         let listed = [stats(1, 0, &[500_000], 500_000), stats(2, 60_000, &[], 500_000)];
-        assert_eq!(unlisted_flush(listed.iter(), NOW), None);
+        assert_eq!(unlisted_flush(listed.iter(), &Undos::default(), NOW), None);
         let by_script = [stats(1, 60_000, &[500_000], 500_000), stats(2, 0, &[], 530_000)];
-        let note = unlisted_flush(by_script.iter(), NOW).unwrap();
+        let note = unlisted_flush(by_script.iter(), &Undos::default(), NOW).unwrap();
         assert!(note.contains(&show(WallTime(530_000))), "{note}");
         let both = [stats(1, 60_000, &[500_000], 510_000), stats(2, 0, &[510_000], 510_000)];
         let nodes: Vec<_> = flushes(both.iter(), NOW).iter().map(|it| it.node).collect();

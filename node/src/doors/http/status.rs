@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::catch_up::Reports;
 use super::drift::Survey;
 use super::problem::Problem;
+use super::undo_records::{self, Undos};
 use super::{Authenticated, certificates, cluster, cut_off, eventual, indexes, lost, past, room};
 use crate::clock;
 use crate::doors::context::Context;
@@ -103,7 +104,7 @@ pub(super) async fn gather(context: &Context) -> (Value, Report) {
     overview.problems.extend(silent.map(|node| unheard_problem(*node)));
     overview.problems.extend(super::histories::given_up(&stats));
     overview.problems.extend(indexes::problems(&stats));
-    let indexes = indexes::of_cluster(&stats);
+    let indexes = indexes::of_cluster(&stats, &partitions, leaders.values().sum());
     state["indexes"] = json!(indexes);
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let mut notes = status.ring().advice();
@@ -127,8 +128,13 @@ pub(super) async fn gather(context: &Context) -> (Value, Report) {
             context.node.0
         ));
     }
-    let flushes = past::flushes(stats.values().flatten(), clock::wall());
-    notes.extend(past::unlisted_flush(stats.values().flatten(), clock::wall()));
+    let records = undo_records::of_cluster(stats.values().flatten());
+    let undos = Undos::new(&records, &status.ring());
+    let mut flushes = past::flushes(stats.values().flatten(), clock::wall());
+    for flush in &mut flushes {
+        flush.undone_ms = undos.of_listed(flush);
+    }
+    notes.extend(past::unlisted_flush(stats.values().flatten(), &undos, clock::wall()));
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
     let details = members.iter().map(|(node, member)| {
@@ -144,6 +150,7 @@ pub(super) async fn gather(context: &Context) -> (Value, Report) {
         details,
         history_from_ms,
         flushes,
+        undos: records,
         unheard_nodes,
         indexes,
     };

@@ -1,7 +1,7 @@
 //! The requests of `driftless status` and `driftless restore` at a port for Redis clients.
 //!
 //! A load balancer forwards only that port, and each connection to any node. So a tool asks for
-//! HTTP in its TLS handshake, and names the node whose files it wants.
+//! HTTP in its TLS handshake, and names the node that it means.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::Response;
-use axum::routing::get;
+use axum::routing::{get, post};
 use driftless_core::NodeId;
 use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;
@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use super::files::{self, Administrator};
 use super::problem::Problem;
-use super::{health, peers, status};
+use super::{health, peers, status, undo_records};
 use crate::doors::context::Context;
 
 /// How long another node may be silent. `restore` waits longer, so it learns the cause.
@@ -39,13 +39,14 @@ pub(in crate::doors) fn router(context: Arc<Context>) -> Router {
     Router::new()
         .route("/files", get(files::list))
         .route("/files/{engine}/{name}", get(files::read))
+        .route("/undos", post(undo_records::add))
         .route_layer(middleware::from_fn_with_state(context.clone(), relay))
         .route("/status", get(status::status))
         .route("/health/ready", get(health::ready))
         .with_state(context)
 }
 
-/// Passes a request for files to the node in its query.
+/// Passes a request to the node in its query.
 async fn relay(
     State(context): State<Arc<Context>>,
     Query(Owner { node }): Query<Owner>,
@@ -55,7 +56,7 @@ async fn relay(
     if NodeId(node) == context.node {
         return Ok(next.run(request).await);
     }
-    let (mut parts, _) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     Administrator::from_request_parts(&mut parts, &context).await?;
     let failed = |why: &str| {
         let detail = format!("Node {} cannot reach node {node}: {why}", context.node.0);
@@ -63,7 +64,7 @@ async fn relay(
     };
     let address =
         http_address(&context, NodeId(node)).ok_or_else(|| failed("it knows no HTTP port"))?;
-    match timeout(PATIENCE, fetch(&context, address, &parts)).await {
+    match timeout(PATIENCE, forward(&context, address, &parts, body)).await {
         Ok(Ok(response)) => Ok(response.map(impatient)),
         Ok(Err(error)) => Err(failed(&error.to_string())),
         Err(_) => Err(failed("no answer in time")),
@@ -77,13 +78,21 @@ fn http_address(context: &Context, node: NodeId) -> Option<SocketAddr> {
 }
 
 /// The other node checks the login too. Its certificate proves that it may see that.
-async fn fetch(context: &Context, address: SocketAddr, asked: &Parts) -> io::Result<Response> {
+async fn forward(
+    context: &Context,
+    address: SocketAddr,
+    asked: &Parts,
+    body: Body,
+) -> io::Result<Response> {
     assert!(context.tls.doors(), "tools reach these paths only by TLS");
-    let mut request = Request::get(asked.uri.path()).header(header::HOST, address.to_string());
-    if let Some(login) = asked.headers.get(header::AUTHORIZATION) {
-        request = request.header(header::AUTHORIZATION, login);
+    let mut request = Request::builder().method(&asked.method).uri(asked.uri.path());
+    request = request.header(header::HOST, address.to_string());
+    for name in [header::AUTHORIZATION, header::CONTENT_TYPE] {
+        if let Some(value) = asked.headers.get(&name) {
+            request = request.header(name, value);
+        }
     }
-    let request = request.body(Body::empty()).map_err(io::Error::other)?;
+    let request = request.body(body).map_err(io::Error::other)?;
     peers::send(&context.tls, address, context.tls.doors(), request).await
 }
 

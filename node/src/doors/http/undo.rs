@@ -1,4 +1,4 @@
-//! The recent flushes for the status page, each with the command that undoes it.
+//! The recent flushes for the status page, each with the command that undoes it, or its undo.
 
 use std::time::Duration;
 
@@ -10,8 +10,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::cluster;
+use super::undo_records::Undos;
 use crate::doors::context::Context;
-use crate::overview::FlushFacts;
+use crate::overview::{FlushFacts, Report};
 use crate::{calendar, clock};
 
 /// A flush is shown for this long, or for `flush-retention-s` if that is longer.
@@ -31,7 +32,9 @@ pub(super) struct Undo {
     at_ms: u64,
     /// `None` if no running node has received it from a client.
     sent: Option<FlushFacts>,
-    /// `None` unless the nodes have what it takes.
+    /// The Unix time at which its keys came back.
+    undone_ms: Option<u64>,
+    /// `None` if it is undone, or the nodes lack what that takes.
     command: Option<String>,
     /// Why there is no command, or what it does not bring back.
     remark: Option<&'static str>,
@@ -44,15 +47,18 @@ struct Past<'a> {
     nodes: &'a [Value],
 }
 
-/// The recent flushes, newest first. `listed` are those of `driftless status`, oldest first.
-pub(super) fn recent(context: &Context, nodes: &[Value], listed: &[FlushFacts]) -> Vec<Undo> {
+/// The recent flushes, newest first.
+pub(super) fn recent(context: &Context, nodes: &[Value], report: &Report) -> Vec<Undo> {
     let ring = context.status.ring();
+    let undos = Undos::new(&report.undos, &ring);
     let past = Past { ring: &ring, nodes };
     let unlisted =
         super::past::unlisted_flush_ms(nodes.iter().map(|it| &it["stats"]), clock::wall());
-    let mut flushes: Vec<_> = listed.iter().collect();
+    let mut flushes: Vec<_> = report.flushes.iter().collect();
     flushes.dedup_by(|later, first| {
-        keyspace_of(later) == keyspace_of(first) && later.at_ms <= first.at_ms + BURST_MS
+        keyspace_of(later) == keyspace_of(first)
+            && later.at_ms <= first.at_ms + BURST_MS
+            && later.undone_ms == first.undone_ms
     });
     let flushes = flushes.into_iter().map(|sent| (sent.at_ms, Some(sent)));
     let flushes = flushes.chain(unlisted.map(|at_ms| (at_ms, None)));
@@ -61,12 +67,14 @@ pub(super) fn recent(context: &Context, nodes: &[Value], listed: &[FlushFacts]) 
     let from_ms = clock::wall().0.saturating_sub(shown.as_millis() as u64);
     let undo = |(place, (at_ms, sent)): (usize, (u64, Option<&FlushFacts>))| {
         let keyspace = sent.and_then(keyspace_of);
-        let obstacle = past.obstacle(at_ms, keyspace);
+        let undone_ms = sent.map_or_else(|| undos.of_unlisted(at_ms), |it| it.undone_ms);
+        let obstacle = past.obstacle(at_ms, keyspace).filter(|_| undone_ms.is_none());
         let mixed = keyspace.is_none() && !ring.eventual_keyspaces().is_empty();
         let loss = mixed.then_some("The keys of eventual keyspaces stay lost.");
         let goal = if place == 0 { "--last-flush".to_owned() } else { until(at_ms, keyspace) };
-        let command = obstacle.is_none().then(|| restore(context, &goal));
-        Undo { at_ms, sent: sent.cloned(), command, remark: obstacle.or(loss) }
+        let is_offered = undone_ms.is_none() && obstacle.is_none();
+        let command = is_offered.then(|| restore(context, &goal));
+        Undo { at_ms, sent: sent.cloned(), undone_ms, command, remark: obstacle.or(loss) }
     };
     flushes.rev().enumerate().map(undo).filter(|it| it.at_ms >= from_ms).collect()
 }

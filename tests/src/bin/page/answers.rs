@@ -24,11 +24,13 @@ pub(crate) fn check(browser: &Browser, pictures: &Path) {
     until("the cluster serves", || cmd("SET").arg("text").arg("x").exec(client).ok());
     browser.open(&format!("http://{}/", cluster.http_address(0)));
     browser.until_text("#state", |text| text == "Healthy");
+    the_page_is_no_client(browser);
     errors(browser, client, pictures);
     hits(browser, client, pictures);
     let _workers = clients(browser, &cluster, pictures);
     large_keys(browser, client, pictures);
     keys::many_come_in_pages(browser, client);
+    keys::names_and_values_are_taken_as_they_are(browser, client, pictures);
     flush(browser, &cluster, client, pictures);
     assert_eq!(browser.count("img"), 0, "users' text stays text");
     without_rights(browser, &cluster, client, pictures);
@@ -40,6 +42,14 @@ fn run(client: &mut Connection, words: &[&str]) {
 
 fn fail(client: &mut Connection, words: &[&str]) {
     cmd(words[0]).arg(&words[1..]).exec(client).expect_err("the command is wrong");
+}
+
+/// The test has one connection.
+fn the_page_is_no_client(browser: &Browser) {
+    browser.until_text("[data-number=clients] b", |text| text == "1");
+    open(browser, "clients");
+    browser.until_text("#client-totals", |text| text.starts_with("1 client,"));
+    open(browser, "overview");
 }
 
 fn errors(browser: &Browser, client: &mut Connection, pictures: &Path) {
@@ -125,7 +135,9 @@ fn large_keys(browser: &Browser, client: &mut Connection, pictures: &Path) {
 fn flush(browser: &Browser, cluster: &Cluster, client: &mut Connection, pictures: &Path) {
     open(browser, "overview");
     assert_eq!(browser.count("#flushes[hidden]"), 1);
+    browser.until_text("#top-prefixes", |text| text.contains("from all 1 key."));
     run(client, &["FLUSHALL"]);
+    browser.until_text("#top-prefixes", |text| text.ends_with("no such keys."));
     let port = cluster.address(0).port();
     let command = format!("driftless restore -h 127.0.0.1 -p {port} --last-flush");
     browser.until_text("#flushes pre", |text| text == command);

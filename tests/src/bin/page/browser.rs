@@ -42,6 +42,8 @@ impl Browser {
         let arguments =
             ["--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu"];
         let wanted = json!({"capabilities": {"alwaysMatch": {
+            // No browser knows the authority of a test's certificates.
+            "acceptInsecureCerts": true,
             "goog:chromeOptions": {"args": arguments},
             "goog:loggingPrefs": {"browser": "ALL"},
         }}});

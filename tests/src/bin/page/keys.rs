@@ -1,6 +1,7 @@
 //! Checks the list of keys on the status page.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use driftless_tests::cluster::{Cluster, until};
 use redis::{Connection, cmd};
@@ -43,6 +44,46 @@ pub(crate) fn many_come_in_pages(browser: &Browser, client: &mut Connection) {
     search(browser, "*:?777");
     browser.until_text("#searched", |text| text == "9 keys.");
     assert_eq!(browser.count("#more[hidden]"), 1);
+}
+
+/// Fills keyspace 5 with names that have the characters of patterns.
+pub(crate) fn names_and_values_are_taken_as_they_are(
+    browser: &Browser,
+    client: &mut Connection,
+    pictures: &Path,
+) {
+    const VALUE: &str = "  two   words ";
+    let names: [&[u8]; 6] =
+        [br"App\Models\User:1", b"cart[7]:a", b"cart7", b"/page?id=1", b"raw:\xff:1", b"a  b"];
+    cmd("SELECT").arg(5).exec(client).expect("the keyspace exists");
+    for name in names {
+        cmd("HSET").arg(name).arg("field").arg(VALUE).exec(client).expect("the node has room");
+    }
+    cmd("SELECT").arg(0).exec(client).expect("the keyspace exists");
+    browser.run("document.querySelector('#search select').value = 5");
+    for (text, expected) in [
+        (r"App\Models\User:1", &[r"App\Models\User:1"][..]),
+        (r"App\", &[r"App\Models\User:1"]),
+        (r"App\Models\*", &[r"App\Models\User:1"]),
+        ("cart[", &["cart[7]:a"]),
+        ("cart[7]", &["cart7", "cart[7]:a"]),
+        (r"cart\[7*", &["cart[7]:a"]),
+        ("/page?id", &["/page?id=1"]),
+        ("/page?id=1", &["/page?id=1"]),
+        (r"raw:\xff", &[r"raw:\xff:1"]),
+        ("a  ", &["a  b"]),
+    ] {
+        search(browser, text);
+        browser.until_text("#searched", |text| text != "Searching…");
+        let found = browser.text("#found");
+        let mut found: Vec<_> = found.lines().collect();
+        found.sort_unstable();
+        assert_eq!(found, expected, "{text}");
+    }
+    browser.click("#found button");
+    browser.until_text("#value > b", |text| text == "a  b");
+    assert_eq!(browser.text("#value td:last-child"), VALUE);
+    crate::tabs::pictures_in_both_widths(browser, pictures, "spaces");
 }
 
 fn a_pattern_selects_keys(browser: &Browser) {

@@ -9,6 +9,7 @@ mod keys;
 mod outages;
 mod portrait;
 mod tabs;
+mod tls;
 mod trace;
 
 use std::path::{Path, PathBuf};
@@ -33,7 +34,23 @@ struct Arguments {
     /// Check nothing, and take status.png for the README from a cluster of this program
     #[arg(long, value_name = "PROGRAM")]
     portrait: Option<PathBuf>,
+    /// Run only these checks [default: all]
+    #[arg(value_parser = CHECKS.map(|(name, _)| name))]
+    checks: Vec<String>,
 }
+
+/// Takes the browser, and the directory for screenshots.
+type Check = fn(&Browser, &Path);
+
+const CHECKS: [(&str, Check); 7] = [
+    ("trace", trace::check),
+    ("outages", empty_then_healthy_then_broken),
+    ("answers", answers::check),
+    ("backups", backups::check),
+    ("indexes", indexes::check),
+    ("password", whoever_has_no_password),
+    ("tls", tls::check),
+];
 
 /// The exit code if the browser does not run.
 const NO_BROWSER: u8 = 3;
@@ -42,22 +59,19 @@ const SCREEN: (u32, u32) = (1280, 900);
 const TELEPHONE: (u32, u32) = (390, 844);
 
 fn main() -> ExitCode {
-    let Arguments { pictures, portrait } = Arguments::parse();
+    let Arguments { pictures, portrait, checks } = Arguments::parse();
     let Some(browser) = Browser::start() else { return ExitCode::from(NO_BROWSER) };
     if let Some(program) = portrait {
         portrait::take(&browser, &program, &pictures);
         return ExitCode::SUCCESS;
     }
     browser.resize(SCREEN.0, SCREEN.1);
-    trace::check(&browser, &pictures);
-    empty_then_healthy_then_broken(&browser, &pictures);
-    state("with errors, clients, large keys and a flush");
-    answers::check(&browser, &pictures);
-    state("with backups");
-    backups::check(&browser, &pictures);
-    state("with a search index");
-    indexes::check(&browser, &pictures);
-    whoever_has_no_password(&browser, &pictures);
+    for (name, check) in CHECKS {
+        if checks.is_empty() || checks.iter().any(|it| it == name) {
+            println!("checks {name}");
+            check(&browser, &pictures);
+        }
+    }
     println!("the page is as it should be; pictures are in {}", pictures.display());
     ExitCode::SUCCESS
 }
@@ -192,5 +206,7 @@ fn whoever_has_no_password(browser: &Browser, pictures: &Path) {
     browser.open(&format!("http://default:secret@{at}/"));
     browser.until_text("#state", |text| text == "Healthy");
     browser.until_text("#top-prefixes", |text| text.contains("no such keys"));
+    assert_eq!(browser.text("#members"), "node-1 is the leader");
+    browser.until_text("[data-number=clients] b", |text| text == "0");
     browser.picture(pictures, "authenticated");
 }

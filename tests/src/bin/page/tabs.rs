@@ -89,7 +89,11 @@ fn memory(browser: &Browser, _: &Cluster) {
 fn overview(browser: &Browser, cluster: &Cluster) {
     browser.until_text("[data-number=keys] b", |text| text == "43");
     browser.until_text("#fullest", |text| text.ends_with("of 256 MiB"));
-    assert_eq!(browser.text("#top-prefixes td"), "blob:");
+    browser.until_text("#top-prefixes td", |text| text == "blob:");
+    browser.until_text("#members", |text| {
+        let led = text.lines().filter_map(|line| line.split_once(" leads ")?.1.parse::<u32>().ok());
+        led.sum::<u32>() == 16
+    });
     // The tile and the legend are read at one moment, while a client reads.
     let read = "return ['[data-number=reads] b', '#latency b']
         .map((query) => document.querySelector(query).innerText)";

@@ -70,8 +70,8 @@ fn backups_and_exports_have_them_in_each_format() {
 #[test]
 fn an_undone_flush_brings_back_the_aliases_that_are_missing() {
     let node = Node(Cluster::start_steady(1, &["--partitions=4", "--retention-s=1h"]));
-    let undo =
-        |flags: &[&str]| run(&node.0, &[&["restore", "--last-flush", "--yes"], flags].concat(), "");
+    let words = ["restore", "--last-flush", "--yes", "--again"];
+    let undo = |flags: &[&str]| run(&node.0, &[&words, flags].concat(), "");
     fill(&node);
     node.ask("flushall");
     expect(undo(&[]), 0, &["the index \"shops\" is restored"]);

@@ -370,7 +370,7 @@ fn a_restore_skips_the_indexes_that_its_user_may_not_read() {
     let node = flushed_node(true);
     let rights = "+acl +backup +info +time +dbsize +select +exists +multi +exec +@write ~*";
     node.ask(&format!("acl setuser ann on >secret {rights}"));
-    let words = ["restore", "--last-flush", "--replace", "--user=ann", "-a", "secret"];
+    let words = ["restore", "--last-flush", "--replace", "--again", "--user=ann", "-a", "secret"];
     let restore = || run(&node.0, &words, "y\n");
     expect(restore(), 3, &["1 of 1 keys", "are not restored: that needs the rights +ft._list"]);
     node.ask("acl setuser ann +ft._list");

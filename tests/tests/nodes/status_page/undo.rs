@@ -35,6 +35,11 @@ fn the_commands_of_the_page_undo_their_flushes() {
         assert_eq!(cmd("GET").arg("key").query::<String>(client).unwrap(), "old");
     }
 
+    for undone in shown(&cluster, Value::is_object).as_array().unwrap() {
+        assert!(undone["undone_ms"].is_u64() && undone["command"].is_null(), "{undone}");
+    }
+
+    flush(&cluster, 3);
     flush(&cluster, 8);
     let all = shown(&cluster, |last| last["sent"]["keyspace"] == 8);
     assert!(all[0]["command"].is_null() && all[0]["remark"].to_string().contains("no history"));

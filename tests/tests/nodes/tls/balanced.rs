@@ -57,8 +57,14 @@ fn status_and_restore_work_whichever_node_answers() {
     expect(run("cli URL flushall"), 0, &["OK"]);
     let restored = run("restore URL --last-flush --yes");
     assert!(!restored.1.contains("left out"), "{}", restored.1);
+    for at in 0..3 {
+        let ledger = std::fs::read_to_string(cluster.data_dir(at).join("history.json")).unwrap();
+        assert!(ledger.contains("logged_ms"), "each node records the undo: {ledger}");
+    }
     expect(restored, 0, &["40 of 40 keys are restored"]);
     expect(run("cli URL dbsize"), 0, &["40"]);
+    expect(run("cli URL del key0"), 0, &["1"]);
+    expect(run("restore URL --last-flush --yes"), 1, &["this flush was undone at"]);
     expect(run("ring URL status"), 0, &["partitions"]);
 }
 

@@ -35,7 +35,7 @@ pub(super) fn restore(
     contents: &Contents,
     tally: &mut Tally,
 ) -> io::Result<()> {
-    let _progress = Progress::new("restoring users", Unit::Keys, "the server");
+    let _progress = Progress::new("restoring users", Unit::Nothing, "the server");
     for (place, name, value) in &contents.settings {
         let answer = connection.call(&[b"CONFIG".as_slice(), b"SET", name, value])?;
         tally.take_one(*place, name, answer)?;

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ pub(super) struct Summary {
 pub(super) struct Origin {
     pub(super) node: String,
     pub(super) ports: DoorPorts,
+    /// The addresses of its status pages, which do not count.
+    pub(super) pages: BTreeSet<Arc<str>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -90,7 +93,9 @@ impl Summary {
     /// The summary of an answer to CLIENT LIST, with at most `rows` rows of each kind.
     pub(super) fn of(list: &str, origin: &Origin, rows: usize) -> Self {
         let mut all = Self::default();
-        for line in list.lines().map(Line::parse).filter(|line| line.local != NO_ADDRESS) {
+        let is_own =
+            |line: &Line<'_>| line.local == NO_ADDRESS || origin.pages.contains(line.address);
+        for line in list.lines().map(Line::parse).filter(|line| !is_own(line)) {
             all.add(&line, origin);
         }
         all.condensed(rows)

@@ -119,25 +119,31 @@ export const urlOf = (path) => new URL(path, location.origin + location.pathname
 
 /** An error status of the node. */
 export class Refusal extends Error {
-  /** @param {string} detail @param {number} status */
-  constructor(detail, status) {
+  /** @param {string} detail @param {number} status @param {string[]} problems The causes of an outage. */
+  constructor(detail, status, problems) {
     super(detail);
     this.status = status;
+    this.problems = problems;
   }
 }
 
+/** By this header, the node tells the connections of the page from clients. */
+const OF_PAGE = { "driftless-page": "1" };
+
 /**
- * The JSON at a path of this node. Throws an error with a message for the user.
- * @param {string} path
- * @returns {Promise<any>}
+ * The response at a path of this node. Throws an error with a message for the user.
+ * @param {string} path @param {AbortSignal} [signal]
  */
-export async function get(path) {
-  const response = await fetch(urlOf(path)).catch(() => Promise.reject(new Error("The node does not answer")));
-  if (response.ok) return response.json();
+export async function request(path, signal) {
+  const response = await fetch(urlOf(path), { headers: OF_PAGE, signal }).catch(() => Promise.reject(new Error("The node does not answer")));
+  if (response.ok) return response;
   // The error of a proxy is no JSON.
   const problem = await response.json().catch(() => ({ detail: `The answer has status ${response.status}` }));
-  throw new Refusal(problem.detail, response.status);
+  throw new Refusal(problem.detail, response.status, problem.problems ?? []);
 }
+
+/** The JSON of such a response. @param {string} path @returns {Promise<any>} */
+export const get = async (path) => (await request(path)).json();
 
 /** @param {unknown} error */
 export const failure = (error) => remark(readable(`${error instanceof Error ? error.message : error}`).replace(/\.?$/, "."));

@@ -32,6 +32,9 @@ export const withBinaryUnits = (text) =>
 export const roughly = (text) => (/** @type {number} */ number) =>
   `≈ ${text(number).replace(/[\d,.]+/, (digits) => Number(digits.replaceAll(",", "")).toLocaleString("en", { maximumSignificantDigits: 2 }))}`;
 
+/** Shows a sum that lacks some of its parts. @param {(number: number) => string} text */
+export const atLeast = (text) => (/** @type {number} */ number) => number ? `≥ ${text(number)}` : UNKNOWN;
+
 /** @param {number | null} us */
 export function duration(us) {
   if (us === null) return UNKNOWN;

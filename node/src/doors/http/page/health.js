@@ -3,7 +3,7 @@
 import { STATUS_COLOURS, element, fill, find, withSwatch } from "./dom.js";
 import { address, clock, readableLines, several, withBinaryUnits } from "./format.js";
 
-/** @import { Member, Placement, State } from "./types.d.ts" */
+/** @import { Loss, Member, Placement, State } from "./types.d.ts" */
 
 /** The verdict and the list of nodes already show these problems. */
 const SHOWN = /^node \d+ is dead$|^\d+ of \d+ partitions have no leader$/;
@@ -17,21 +17,35 @@ export function showHealth(state) {
     : several(partitions.length, "partition");
   const copies = several(state.replication_factor, "copy", "copies");
   fill("#who", `${several(nodes.length, "node")} · ${layout} · ${copies} of each key · seen from ${state.node_id}, version ${state.version}`);
-  fill("#members", ...nodes.map((node) => element("li", "", chip(node, node.node_id === state.node_id))));
+  fill("#members", ...nodes.map((node) => element("li", "", chip(node, state))));
   fill("#problems", ...state.problems.filter((problem) => !SHOWN.test(problem)).map(sentence));
   fill("#notes", ...state.notes.map(sentence));
 }
 
-/** Offers the pages of the other nodes. @param {State | null} state The last message. */
-export function showLoss(state) {
-  showVerdict("lost", `No connection to ${state?.node_id ?? "this node"}`);
-  if (!state) return;
-  // A node that is cut off takes the others for dead, so their last status does not matter.
-  const others = state.nodes.filter((node) => node.node_id !== state.node_id && node.ports.http > 0);
-  const links = others.map((node) => Object.assign(element("a", "", node.node_id), { href: pageOf(node) }));
-  fill("#who", `The page shows the state at ${clock(state.at)}, and keeps trying.`);
-  fill("#problems", ...links.length ? ["The cluster may still serve. See it from ", ...links.flatMap((link) => [link, " "])] : []);
+/** Says why the page stands still, and what to do. @param {Loss} loss @param {State | null} state The last message. */
+export function showLoss({ cause, problems }, state) {
+  const node = state?.node_id ?? "this node";
+  const shown = state ? `The page shows the state at ${clock(state.at)}` : "The page has no state yet";
   fill("#notes");
+  if (cause === "login") {
+    showVerdict("lost", `Log in again: ${node} does not accept your login`);
+    fill("#who", `${shown}.`);
+    fill("#problems", Object.assign(element("button", "", "Log in"), { onclick: () => location.reload() }));
+    return;
+  }
+  showVerdict("lost", cause === "unready" ? `Not serving: ${node} is up, but not ready` : `No connection to ${node}`);
+  fill("#who", `${shown}, and keeps trying.`);
+  // A node that answers knows more about the others than the last message does, once it has loaded.
+  const knowsOthers = cause === "unready" && !problems.some((problem) => problem.includes("is loading"));
+  fill("#problems", ...problems.map(sentence), ...knowsOthers ? [] : otherPages(state));
+}
+
+/** Offers the pages of the other nodes. @param {State | null} state */
+function otherPages(state) {
+  // A node that is cut off takes the others for dead, so their last status does not matter.
+  const others = state?.nodes.filter((node) => node.node_id !== state.node_id && node.ports.http > 0) ?? [];
+  const links = others.map((node) => Object.assign(element("a", "", node.node_id), { href: pageOf(node) }));
+  return links.length ? ["The cluster may still serve. See it from ", ...links.flatMap((link) => [link, " "])] : [];
 }
 
 /** The partitions that serve no keys. @param {State} state */
@@ -41,6 +55,9 @@ export function unserved({ partitions, eventual }) {
     eventual: eventual ? eventual.partitions - eventual.served : 0,
   };
 }
+
+/** Whether each key has a node that counts it. @param {State} state */
+export const servesAll = (state) => Object.values(unserved(state)).every((partitions) => !partitions);
 
 /** @param {State} state @returns {[mood: string, text: string]} */
 function verdict(state) {
@@ -84,9 +101,18 @@ const plight = (node) => node.status === "left" ? "has left" : `is ${node.status
 /** The same tab at another node. @param {Member} node */
 const pageOf = (node) => `${location.protocol}//${address(node.host, node.ports.http)}/${location.hash}`;
 
-/** @param {Member} node @param {boolean} isOwn */
-function chip(node, isOwn) {
-  const label = withSwatch(STATUS_COLOURS[node.status], node.status === "alive" ? node.node_id : `${node.node_id} ${plight(node)}`);
+/** @param {Member} node @param {State} state */
+function leadership({ node_id: name }, { partitions }) {
+  const led = partitions.filter((partition) => partition.leader === name).length;
+  if (!led) return "";
+  return led === partitions.length ? " is the leader" : ` leads ${led}`;
+}
+
+/** @param {Member} node @param {State} state */
+function chip(node, state) {
+  const isOwn = node.node_id === state.node_id;
+  const role = node.status === "alive" ? leadership(node, state) : ` ${plight(node)}`;
+  const label = withSwatch(STATUS_COLOURS[node.status], node.node_id + role);
   if (!isOwn && node.status === "alive" && node.ports.http > 0) return Object.assign(element("a", node.status, label), { href: pageOf(node) });
   return Object.assign(element("span", node.status, label), { ariaCurrent: isOwn ? "true" : null });
 }

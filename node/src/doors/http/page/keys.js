@@ -1,16 +1,22 @@
 // Lists the keys of a keyspace, by prefix or by pattern.
 
 import { element, failure, fill, find, get, isShown, keyspaceChoice } from "./dom.js";
-import { count, encoded, readable, several } from "./format.js";
+import { atLeast, count, encoded, readable, several } from "./format.js";
+import { servesAll } from "./health.js";
+import { patternsFor } from "./patterns.js";
 import { showValue } from "./value.js";
 
 /** @import { Bytes, State } from "./types.d.ts" */
 
 const PAGE = 50;
-/** The characters that have a meaning in a pattern of SCAN. */
-const SPECIAL = /[*?[\\]/;
 
-/** @typedef {{pattern: string, keyspace: string, cursor: string | null, found: number}} Search */
+/**
+ * @typedef {object} Search
+ * @property {string} text
+ * @property {string} keyspace
+ * @property {{pattern: string, cursor: string}[]} scans Those that are unfinished, which take turns.
+ * @property {Set<string>} found The encoded names, since several scans may find one.
+ */
 
 export class KeyBrowser {
   #pattern = /** @type {HTMLInputElement} */ (find("#pattern"));
@@ -29,7 +35,7 @@ export class KeyBrowser {
 
   /** Lists the first page when the tab opens, unless it shows keys already. */
   refresh() {
-    if (isShown("keys") && !this.#search?.found) this.#begin();
+    if (isShown("keys") && !this.#search?.found.size) this.#begin();
   }
 
   /** Shows the number of keys of each type. @param {State} state */
@@ -40,37 +46,43 @@ export class KeyBrowser {
       if (keys) types.set(type, (types.get(type) ?? 0) + keys);
     }
     const counts = [...types].sort(([a, some], [b, more]) => more - some || a.localeCompare(b));
-    fill("#types", counts.map(([type, keys]) => `${type}: ${count(keys)}`).join(" · "));
+    const number = servesAll(state) ? count : atLeast(count);
+    fill("#types", counts.map(([type, keys]) => `${type}: ${number(keys)}`).join(" · "));
   }
 
   #begin() {
     const text = this.#pattern.value;
-    const pattern = SPECIAL.test(text) ? text : `${text}*`;
-    this.#search = { pattern, keyspace: this.#keyspace.value, cursor: "0", found: 0 };
+    const scans = patternsFor(text).map((pattern) => ({ pattern, cursor: "0" }));
+    this.#search = { text, keyspace: this.#keyspace.value, scans, found: new Set() };
     fill("#found");
     this.#extend(this.#search);
   }
 
   /** Adds a page of keys. A rare pattern takes many requests, which end if the user leaves the tab. @param {Search} search */
   async #extend(search) {
-    const wanted = search.found + PAGE;
+    const { keyspace, scans, found } = search;
+    const wanted = found.size + PAGE;
     find("#more").hidden = true;
     fill("#searched", "Searching…");
     try {
-      while (search.cursor && search.found < wanted && isShown("keys")) {
+      while (scans.length && found.size < wanted && isShown("keys")) {
+        const [{ pattern, cursor }] = scans;
         /** @type {{keys: Bytes[], cursor: string | null}} */
-        const page = await get(`keys?count=${PAGE}&keyspace=${search.keyspace}&cursor=${search.cursor}&pattern=${encoded(search.pattern)}`);
+        const page = await get(`keys?count=${PAGE}&keyspace=${keyspace}&cursor=${cursor}&pattern=${pattern}`);
         if (search !== this.#search) return;
-        find("#found").append(...page.keys.map((key) => item(key, search.keyspace)));
-        search.cursor = page.cursor;
-        search.found += page.keys.length;
+        for (const key of page.keys) {
+          if (!found.has(encoded(key))) find("#found").append(item(key, keyspace));
+          found.add(encoded(key));
+        }
+        scans.shift();
+        if (page.cursor) scans.push({ pattern, cursor: page.cursor });
       }
       fill("#searched", outcome(search));
     } catch (error) {
       if (search !== this.#search) return;
       fill("#searched", ...failure(error).childNodes);
     }
-    find("#more").hidden = !search.cursor || !search.found;
+    find("#more").hidden = !scans.length || !found.size;
   }
 }
 
@@ -82,8 +94,8 @@ function item(key, keyspace) {
 }
 
 /** @param {Search} search */
-function outcome({ pattern, cursor, found }) {
-  if (cursor) return `${several(found, "key")} so far, in no order.`;
-  if (found) return `${several(found, "key")}.`;
-  return pattern === "*" ? "This keyspace has no keys." : `No key matches ${readable(pattern)}`;
+function outcome({ text, scans, found }) {
+  if (scans.length) return `${several(found.size, "key")} so far, in no order.`;
+  if (found.size) return `${several(found.size, "key")}.`;
+  return ["", "*"].includes(text) ? "This keyspace has no keys." : `No key matches ${readable(text)}`;
 }

@@ -1,11 +1,12 @@
 // The largest prefixes and keys. A sample costs the cluster some work, so the page takes one when
-// it opens, and more only on request.
+// their tab opens, and more only on request.
 
-import { bar, element, failure, fill, find, get, keyspaceChoice, remark, table } from "./dom.js";
-import { bytes, clock, count, encoded, readable, roughly, several } from "./format.js";
+import { element, failure, fill, find, get, isShown, keyspaceChoice, table } from "./dom.js";
+import { bytes, encoded, readable } from "./format.js";
+import { method, nothing, origin, prefixTable, unitsOf } from "./prefixes.js";
 import { showValue } from "./value.js";
 
-/** @import { Bytes, Estimate, Largest } from "./types.d.ts" */
+/** @import { Bytes, Largest } from "./types.d.ts" */
 
 /** The node cuts longer names. */
 const SHOWN_BYTES = 256;
@@ -23,11 +24,24 @@ export class LargestKeys {
     this.#prefix.oninput = () => { this.#clicked = null; };
     find("#sample").onsubmit = (event) => {
       event.preventDefault();
-      this.sample();
+      this.#sample();
     };
   }
 
-  async sample() {
+  refresh() {
+    if (isShown("memory")) this.#sample();
+  }
+
+  /** Samples the keys with a prefix, and opens the tab for that. @param {Bytes} prefix @param {string} keyspace */
+  open(prefix, keyspace) {
+    this.#clicked = prefix;
+    this.#prefix.value = readable(prefix);
+    this.#keyspace.value = keyspace;
+    this.refresh();
+    location.hash = "memory";
+  }
+
+  async #sample() {
     const [request, prefix, keyspace] = [++this.#requests, this.#clicked ?? this.#prefix.value, this.#keyspace.value];
     fill("#sampled", "Sampling…");
     try {
@@ -38,48 +52,23 @@ export class LargestKeys {
       fill("#sampled", ...failure(error).childNodes);
       fill("#prefixes");
       fill("#largest");
-      if (!prefix) fill("#top-prefixes", failure(error));
     }
   }
 
   /** @param {Largest} found @param {Bytes} prefix @param {string} keyspace */
   #show(found, prefix, keyspace) {
-    const [number, size] = found.exact ? [count, bytes] : [roughly(count), roughly(bytes)];
-    const origin = `Keyspace ${keyspace} at ${clock(Date.now())}`;
-    const method = found.exact ? `all ${several(found.sampled, "key")}` : `a sample of ${several(found.sampled, "key")}`;
+    const [number, size] = unitsOf(found);
     const totals = `${number(found.keys)} ${found.keys === 1 ? "key" : "keys"} with ${size(found.bytes)} in each copy`;
-    const none = `${origin}: no such keys${found.exact ? "" : " in the sample"}.`;
-    fill("#sampled", found.sampled ? `${origin}: ${totals}${found.exact ? "" : `, from ${method}`}.` : none);
-
-    /** The node does not extrapolate from a few keys. @param {Estimate} row */
-    const isBound = (row) => !found.exact && row.keys === row.sampled;
-    /** @param {number} most */
-    const prefixes = (most) => table([
-      ["prefix", (row) => encoded(row.prefix) === encoded(prefix) ? element("span", "faint", "other keys") : this.#button(row.prefix), "wide"],
-      ["keys", (row) => isBound(row) ? `≥ ${count(row.keys)}` : number(row.keys)],
-      ["memory", (row) => isBound(row) ? `≥ ${bytes(row.bytes)}` : size(row.bytes)],
-      ["share", (row) => bar(row.bytes / found.bytes), "text minor"],
-    ], found.prefixes.slice(0, most));
+    fill("#sampled", found.sampled ? `${origin(keyspace)}: ${totals}${found.exact ? "" : `, from ${method(found)}`}.` : nothing(found, keyspace));
+    const prefixes = prefixTable(found, prefix, 10, (inner) => this.open(inner, keyspace));
     const keys = table([
       ["key", (row) => opener(row, keyspace), "wide"],
       ["type", (row) => row.type],
       ["memory", (row) => bytes(row.bytes)],
     ], found.largest.slice(0, 10));
     // Equal names may stand for different bytes, so the buttons are always new.
-    find("#prefixes").replaceChildren(found.sampled ? prefixes(10) : "");
+    find("#prefixes").replaceChildren(found.sampled ? prefixes : "");
     find("#largest").replaceChildren(found.sampled ? keys : "");
-    if (!prefix) find("#top-prefixes").replaceChildren(...found.sampled ? [prefixes(5), remark(`${origin}, from ${method}.`)] : [remark(none)]);
-  }
-
-  /** A button that samples the keys with a prefix. @param {Bytes} prefix */
-  #button(prefix) {
-    const button = element("button", "name", readable(prefix));
-    button.onclick = () => {
-      [this.#clicked, this.#prefix.value] = [prefix, readable(prefix)];
-      location.hash = "memory";
-      this.sample();
-    };
-    return button;
   }
 }
 

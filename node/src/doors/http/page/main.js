@@ -4,7 +4,7 @@ import { BackupList } from "./backups.js";
 import { showCache } from "./cache.js";
 import { Clients } from "./clients.js";
 import { Commands } from "./commands.js";
-import { fill, log, urlOf } from "./dom.js";
+import { fill, log } from "./dom.js";
 import { RecentErrors } from "./errors.js";
 import { showHealth, showLoss } from "./health.js";
 import { showIndexes } from "./indexes.js";
@@ -14,15 +14,13 @@ import { Interval } from "./measures.js";
 import { showNodes } from "./nodes.js";
 import { showOverview } from "./overview.js";
 import { Partitions } from "./partitions.js";
+import { TopPrefixes } from "./prefixes.js";
 import { SlowLog } from "./slow.js";
+import { follow } from "./stream.js";
 import { Timeline } from "./timeline.js";
 import { Flushes } from "./undo.js";
 
 /** @import { State } from "./types.d.ts" */
-
-/** A frozen node closes no connection, so this much silence counts as a loss. */
-const SILENCE_MS = 6000;
-const RETRY_MS = 2000;
 
 const backups = new BackupList();
 const clients = new Clients();
@@ -32,6 +30,7 @@ const flushes = new Flushes();
 const keys = new KeyBrowser();
 const largest = new LargestKeys();
 const partitions = new Partitions();
+const prefixes = new TopPrefixes((prefix) => largest.open(prefix, "0"));
 const slowLog = new SlowLog();
 const timeline = new Timeline();
 /** @type {State | null} */
@@ -43,11 +42,12 @@ function showTab() {
   const chosen = links.find((link) => link.hash === location.hash) ?? links[0];
   for (const link of links) link.ariaCurrent = link === chosen ? "page" : null;
   for (const tab of document.querySelectorAll("[data-tab]")) tab.toggleAttribute("hidden", `#${tab.getAttribute("data-tab")}` !== chosen.hash);
-  for (const part of [backups, clients, errors, keys, slowLog]) part.refresh();
+  for (const part of [backups, clients, errors, keys, largest, prefixes, slowLog]) part.refresh();
 }
 
 /** @param {State} state @param {State | null} before The previous message of the same connection. */
 function show(state, before) {
+  last = state;
   const interval = new Interval(state, before);
   const present = interval.sample();
   showHealth(state);
@@ -63,36 +63,13 @@ function show(state, before) {
   slowLog.show(state);
   backups.show(state);
   keys.show(state);
+  prefixes.show(state);
   partitions.show(interval);
   // Each connection begins with all events that the node has kept.
   if (!before) fill("#events");
   for (const event of state.events) log("#events", event.at, event.what);
 }
 
-/** Follows the node, and starts over after a loss. A browser would give up after an error status. */
-function connect() {
-  const source = new EventSource(urlOf("live"));
-  /** @type {State | null} */
-  let before = null;
-  let watchdog = setTimeout(giveUp, SILENCE_MS);
-  function giveUp() {
-    clearTimeout(watchdog);
-    source.close();
-    showLoss(last);
-    setTimeout(connect, RETRY_MS);
-  }
-  source.onerror = giveUp;
-  source.onmessage = (message) => {
-    clearTimeout(watchdog);
-    watchdog = setTimeout(giveUp, SILENCE_MS);
-    /** @type {State} */
-    const state = JSON.parse(message.data);
-    show(state, before);
-    before = last = state;
-  };
-}
-
 addEventListener("hashchange", showTab);
 showTab();
-connect();
-largest.sample();
+follow(show, (loss) => showLoss(loss, last));

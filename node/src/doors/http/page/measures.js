@@ -30,6 +30,9 @@ export function percentile(histogram, share) {
   return null;
 }
 
+/** The clients of a node, without open status pages. @param {Stats} stats */
+export const clientsOf = (stats) => Math.max(0, stats.clients - (stats.page_clients ?? 0));
+
 /** A node without a limit reports the largest number. @param {number} limit */
 export const isLimit = (limit) => limit > 0 && limit <= Number.MAX_SAFE_INTEGER;
 

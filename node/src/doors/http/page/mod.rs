@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderValue, Request, header};
 use axum::response::{IntoResponse, Response};
 
 use super::problem::Problem;
 use super::{Authenticated, status};
 use crate::doors::context::Context;
+use crate::doors::session::OF_PAGE;
 
 /// The page loads nothing from other servers, and runs no script but its own files.
 const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'self'; style-src 'self'; \
@@ -34,12 +35,22 @@ const FILES: &[(&str, &str)] = &[
     ("nodes.js", include_str!("nodes.js")),
     ("overview.js", include_str!("overview.js")),
     ("partitions.js", include_str!("partitions.js")),
+    ("patterns.js", include_str!("patterns.js")),
+    ("prefixes.js", include_str!("prefixes.js")),
     ("report.js", include_str!("report.js")),
     ("slow.js", include_str!("slow.js")),
+    ("stream.js", include_str!("stream.js")),
     ("timeline.js", include_str!("timeline.js")),
     ("undo.js", include_str!("undo.js")),
     ("value.js", include_str!("value.js")),
 ];
+
+/// The scripts of the page mark their requests, but not the one that loads the page.
+pub(super) fn mark_navigation<Body>(request: &mut Request<Body>) {
+    if request.uri().path() == "/" {
+        request.headers_mut().insert(OF_PAGE, HeaderValue::from_static("1"));
+    }
+}
 
 /// `GET /`
 pub(super) async fn page(

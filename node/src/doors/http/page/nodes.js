@@ -2,7 +2,7 @@
 
 import { bar, element, fill, find, memberLabel, remark, table } from "./dom.js";
 import { address, bytes, count, duration, percent, several } from "./format.js";
-import { fullness, isLimit, percentile, sum } from "./measures.js";
+import { clientsOf, fullness, isLimit, percentile, sum } from "./measures.js";
 
 /** @import { Column, Content } from "./dom.js" */
 /** @import { Interval } from "./measures.js" */
@@ -20,7 +20,7 @@ export function showNodes(interval) {
     ["version", ({ stats }) => stats?.version],
     ["CPU", rate((stats) => stats.cpu_ms, (ms) => percent(ms / 1000))],
     ["commands/s", rate((stats) => stats.total_requests, count)],
-    ["clients", ({ stats }) => known(stats?.clients, count)],
+    ["clients", ({ stats }) => stats && count(clientsOf(stats))],
     ["leads", ({ stats }) => stats && `${stats.partitions_led} of ${stats.partitions_held}`],
     ["keys held", ({ stats }) => known(stats?.keys_held, count)],
     ["replicas", ({ replicas }) => replicas && element("span", replicas === "caught up" ? "" : "warn", replicas), "text"],

@@ -2,9 +2,9 @@
 
 import { hitRate } from "./cache.js";
 import { element, fill, find } from "./dom.js";
-import { UNKNOWN, ago, bytes, count, duration, percent } from "./format.js";
-import { unserved } from "./health.js";
-import { SAMPLE_SECONDS, fullness, isLimit, percentile, sum } from "./measures.js";
+import { UNKNOWN, ago, atLeast, bytes, count, duration, percent } from "./format.js";
+import { servesAll } from "./health.js";
+import { SAMPLE_SECONDS, clientsOf, fullness, isLimit, percentile, sum } from "./measures.js";
 
 /** @import { Interval } from "./measures.js" */
 /** @import { Sample, State } from "./types.d.ts" */
@@ -17,7 +17,7 @@ export function showOverview(interval, present) {
   tile("reads", present && duration(percentile(present.read, 0.99)));
   tile("writes", present && duration(percentile(present.write, 0.99)));
   showCacheTiles(interval);
-  tile("clients", count(sum(interval.state.nodes.map((node) => node.stats?.clients ?? 0))));
+  tile("clients", count(sum(interval.state.nodes.map(({ stats }) => stats ? clientsOf(stats) : 0))));
   showKeys(interval.state);
   showBackup(interval.state);
   showSlowestDisk(interval);
@@ -42,8 +42,7 @@ function showCacheTiles(interval) {
 /** Nobody counts the keys of a partition that is not served. @param {State} state */
 function showKeys(state) {
   const keys = sum(state.nodes.map((node) => node.stats?.keys ?? 0));
-  const isWhole = sum(Object.values(unserved(state))) === 0;
-  tile("keys", isWhole ? count(keys) : keys ? `≥ ${count(keys)}` : null);
+  tile("keys", servesAll(state) ? count(keys) : atLeast(count)(keys));
 }
 
 /** The newest backup of any node, or the first error. @param {State} state */

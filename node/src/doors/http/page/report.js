@@ -27,8 +27,13 @@ export class Report {
     this.#fail = fail;
   }
 
+  /** Whether a refresh would send a request now. */
+  isDue() {
+    return !document.hidden && !isCopying() && performance.now() >= this.#due;
+  }
+
   async refresh() {
-    if (document.hidden || isCopying() || performance.now() < this.#due) return;
+    if (!this.isDue()) return;
     this.#due = Infinity;
     try {
       this.#show(await get(this.#path));

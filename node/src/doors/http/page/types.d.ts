@@ -24,20 +24,29 @@ export interface State {
   indexes?: SearchIndex[];
 }
 
-/** A search index, over all replicas. */
+/** Why the messages have stopped. */
+export interface Loss {
+  cause: "silence" | "unready" | "login";
+  problems: string[];
+}
+
+/** A search index. Nodes of older releases lack the optional fields. */
 export interface SearchIndex {
   name: string;
-  state: "ready" | "building" | "out-of-memory";
+  state: "ready" | "building" | "out-of-memory" | "unavailable";
   percent: number;
   documents: number;
   failures: number;
   memory_bytes: number;
+  size_bytes?: number | null;
+  partial?: boolean;
 }
 
 /** A recent flush, and the command that undoes it. */
 export interface Undo {
   at_ms: number;
   sent: { node: number; command: string; keyspace: number; user: string; address: string } | null;
+  undone_ms?: number | null;
   command: string | null;
   remark: string | null;
 }
@@ -67,6 +76,8 @@ export interface Stats {
   evicted?: number;
   expired: number;
   clients: number;
+  page_clients?: number;
+  memory_bytes: number;
   cpu_ms?: number;
   keys: number;
   keys_held?: number;
