@@ -109,6 +109,11 @@ impl<'a> Reply<'a> {
     /// The start of the error for an answer that outgrows its bound.
     pub(crate) const TOO_LONG: &'static str = "ERR the answer would have more than";
 
+    /// Whether an encoded answer is that error.
+    pub(crate) fn is_too_long(answer: &[u8]) -> bool {
+        answer.strip_prefix(b"-").is_some_and(|text| text.starts_with(Self::TOO_LONG.as_bytes()))
+    }
+
     /// Appends the answer to `out`.
     #[inline]
     pub fn new(out: &'a mut Vec<u8>, proto: Proto) -> Self {

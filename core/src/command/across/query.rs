@@ -66,7 +66,13 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
         };
         return match inquiry.take(&results, &args, may_use) {
             Ok(Next::Round | Next::Slow | Next::Busy) => continue,
-            Ok(Next::Reply(reply) | Next::Failed(reply)) => Some(Pending::Ready(reply)),
+            Ok(Next::Reply(reply) | Next::Failed(reply)) => {
+                // The transaction runs again by itself, where its limit is higher.
+                if rounds.terms.tells_most && Reply::is_too_long(&reply) {
+                    rounds.hold(rounds.terms.most + 1);
+                }
+                Some(Pending::Ready(reply))
+            }
             Ok(Next::Building(building)) => error(&|reply| building.put(reply)),
             Ok(Next::Replaced) => error(&|reply| reply.error(REPLACED)),
             Ok(Next::Denied) => error(&|it| put_denied(spec, Denied::Key(1), envelope.user, it)),

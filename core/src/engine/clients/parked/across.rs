@@ -416,11 +416,7 @@ impl Submission {
                 Pass::Unfit if self.form == Form::Command && read.is_plain() => {
                     self.attempts = 0;
                     // The coordinator has the same bound.
-                    let is_too_long = |it: &&[u8]| {
-                        it.strip_prefix(b"-")
-                            .is_some_and(|it| it.starts_with(Reply::TOO_LONG.as_bytes()))
-                    };
-                    return each_reply(answer).find(is_too_long).map(Cow::from);
+                    return each_reply(answer).find(|it| Reply::is_too_long(it)).map(Cow::from);
                 }
                 Pass::Unfit => self.attempts = 0,
             },
