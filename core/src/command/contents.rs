@@ -176,6 +176,9 @@ fn each_value<E>(
 struct Converter {
     payload: Vec<u8>,
     records: RecordReader,
+    /// The time at which the present large value began. It holds for all parts, because a value
+    /// that expires between two pages must not be cut short.
+    begun_at: Option<(WallTime, Skew)>,
 }
 
 impl Converter {
@@ -191,10 +194,12 @@ impl Converter {
             }
             Passing::End => {
                 self.records = RecordReader::default();
+                self.begun_at = None;
                 return visit(Part::End);
             }
             Passing::Item(head, bytes) => (head, bytes),
         };
+        let (now, skew) = *self.begun_at.get_or_insert((now, skew));
         if expires_at.is_some_and(|at| at <= now) {
             return Ok(());
         }

@@ -17,8 +17,9 @@ pub(crate) type PageTime = (i64, i64);
 #[derive(Debug, Default)]
 pub(crate) struct Parts {
     pages: Pages,
-    /// The deadline of each key that has yet to be compared, and its value if that is plain.
-    keys: BTreeMap<Place, (Option<u64>, Option<Value>)>,
+    /// For each key that has yet to be compared: the time of its first page, its deadline, and its
+    /// value if that is plain.
+    keys: BTreeMap<Place, (PageTime, Option<u64>, Option<Value>)>,
 }
 
 impl Parts {
@@ -31,7 +32,7 @@ impl Parts {
                 Part::End => return Ok(()),
             };
             let place = (key.keyspace.0, key.name.to_vec());
-            match (&mut self.keys.entry(place).or_insert((deadline, None)).1, more) {
+            match (&mut self.keys.entry(place).or_insert(((now, skew), deadline, None)).2, more) {
                 (Some(Value::String(own)), Some(Value::String(more))) => own.extend(more),
                 (Some(Value::List(own)), Some(Value::List(more))) => own.extend(more),
                 (Some(Value::Set(own)), Some(Value::Set(more))) => own.extend(more),
@@ -44,15 +45,12 @@ impl Parts {
     }
 
     /// Takes out a key. Returns whether its parts have made up this value.
-    pub(crate) fn take(
-        &mut self,
-        place: &Place,
-        stored: store::Value<'_>,
-        (now, skew): PageTime,
-    ) -> bool {
-        let Some(mut right) = item_of(stored).at(now) else { return true };
+    pub(crate) fn take(&mut self, place: &Place, stored: store::Value<'_>, last: PageTime) -> bool {
+        let Some(((now, skew), deadline, value)) = self.keys.remove(place) else {
+            return item_of(stored).at(last.0).is_none();
+        };
+        let Some(mut right) = item_of(stored).at(now) else { return false };
         right.each_time(|_, time| *time = time.wrapping_sub(skew));
-        let Some((deadline, value)) = self.keys.remove(place) else { return false };
         let has_value = match (value, right.value.document_text()) {
             (Some(Value::String(pieces)), Some(text)) => pieces == *text,
             (Some(value), _) => value == right.value,
