@@ -120,6 +120,12 @@ pub fn request(
     connection.ask(method, path, &headers, body).expect("it is answered")
 }
 
+/// Whether a node says that it is ready. One that starts may refuse or reset the connection.
+pub fn is_ready(address: SocketAddr) -> bool {
+    let ask = |mut connection: Kept| connection.ask("GET", "/health/ready", &[], b"");
+    Kept::connect(address).and_then(ask).is_ok_and(|response| response.status == 200)
+}
+
 /// Sends a GET request.
 pub fn get(address: SocketAddr, path: &str) -> Response {
     request(address, "GET", path, &[], b"")

@@ -1,5 +1,5 @@
-//! Plays a few seeds of the simulator, or a hundred at full volume. `driftless-sim swarm` plays many
-//! more, and demands that they reach each situation and command.
+//! Plays a few seeds of the simulator, or a hundred at full volume. `driftless-sim swarm` plays
+//! many more, and demands that they reach each situation and command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

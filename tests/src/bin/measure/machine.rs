@@ -1,13 +1,13 @@
 //! Checks that need more of a machine than a compiler, so `cargo test` cannot make them.
 
 use std::fs;
-use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use driftless_tests::cargo::root;
 use driftless_tests::cluster::{binary, free_port, until};
-use driftless_tests::http::get;
+use driftless_tests::http::is_ready;
 
 use crate::Failure;
 
@@ -59,8 +59,7 @@ pub(crate) fn ipv6() -> Result<(), Failure> {
         let address = SocketAddr::from((Ipv6Addr::LOCALHOST, http));
         until("the node is ready", || {
             assert!(matches!(node.try_wait(), Ok(None)), "the node has ended");
-            TcpStream::connect(address).ok()?;
-            (get(address, "/health/ready").status == 200).then_some(())
+            is_ready(address).then_some(())
         });
     }
     println!("two nodes at ::1 are ready");

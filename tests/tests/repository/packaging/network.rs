@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use driftless::net;
 use driftless_tests::cluster::{binary, free_port, until};
-use driftless_tests::http::get;
+use driftless_tests::http::is_ready;
 use driftless_tests::running::Running;
 
 /// A process of `driftless serve` with an HTTP port.
@@ -34,8 +34,7 @@ impl Node {
         let address = SocketAddr::new(host.parse().unwrap(), self.http);
         until("the node is ready", || {
             assert_eq!(self.process.try_wait().unwrap(), None, "the node has ended");
-            TcpStream::connect(address).ok()?;
-            (get(address, "/health/ready").status == 200).then_some(())
+            is_ready(address).then_some(())
         });
     }
 }
