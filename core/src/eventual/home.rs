@@ -53,16 +53,25 @@ impl Failover {
         let has_changed = core::mem::replace(&mut self.known, place) != place;
         let returns = !lags && self.is_behind(context);
         self.lags_since = lags.then(|| self.lags_since.unwrap_or(now));
-        if has_changed || lags || returns {
-            if now >= self.until || returns {
-                self.since = now;
-            }
+        if has_changed || returns || (lags && now >= self.until) {
+            self.begin(context);
+        } else if lags {
             self.until = now.plus(context.config.timing.election_timeout);
         }
     }
 
+    /// Begins a whole wait, because other nodes may have another home now.
+    pub(super) fn begin(&mut self, context: &Context<'_>) {
+        self.since = context.now.mono;
+        self.until = self.since.plus(context.config.timing.election_timeout);
+    }
+
+    /// A lag prolongs the wait only for a limited time. No patience shortens it, because other
+    /// nodes need a heartbeat to turn to this one.
     pub(super) fn holds(&self, context: &Context<'_>) -> bool {
-        context.now.mono < self.until && !is_overdue(self.since, context)
+        let now = context.now.mono;
+        let is_fresh = now.since(self.since) < context.config.timing.election_timeout;
+        now < self.until && (is_fresh || !is_overdue(self.since, context))
     }
 
     /// Whether the replica has lagged for longer than a command may wait.

@@ -518,6 +518,12 @@ impl EventualPartition {
         }
     }
 
+    /// A sync does not return, so other nodes may turn to another home. This is repeated at each
+    /// heartbeat that tells them so.
+    pub(crate) fn disk_stalled(&mut self, context: &Context<'_>) {
+        self.replica.iter_mut().for_each(|replica| replica.follow_failover(context));
+    }
+
     pub(crate) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
         self.replica.iter_mut().for_each(|replica| replica.note_durable(news, context));
     }

@@ -20,6 +20,7 @@ use crate::crdt::{Crdt, Verified};
 use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
+use crate::eventual::choice::is_too_slow;
 use crate::eventual::eviction::{ACCESSES, Eviction};
 use crate::eventual::home::{self, Failover};
 use crate::eventual::lag::{Hold, lags};
@@ -226,22 +227,37 @@ impl EventualReplica {
         self.peers.len() > 0 && self.failover.holds(context)
     }
 
-    fn follow_failover(&mut self, context: &Context<'_>) {
+    pub(super) fn follow_failover(&mut self, context: &Context<'_>) {
         let lags =
             lags(&self.peers, &self.rounds, context) || home::was_paused(&self.peers, context);
         let serves = self.serves();
         self.failover.follow(context.ring.row(self.id), serves, lags, context);
+        if self.gives_way(context) {
+            self.failover.begin(context);
+        }
     }
 
-    /// Whether it leaves those commands to the next replica, because it needs long to catch up.
+    /// Whether it leaves those commands to the next replica, because it needs long to catch up or
+    /// to sync.
     pub(super) fn steps_aside(&self, context: &Context<'_>) -> bool {
+        let is_behind = self.failover.is_behind(context);
+        (is_behind && self.next_homes(context).next().is_some()) || self.gives_way(context)
+    }
+
+    /// Whether nodes prefer a later home for its disk.
+    fn gives_way(&self, context: &Context<'_>) -> bool {
+        let is_slow = |node| is_too_slow(node, self.id, context);
+        is_slow(context.config.node) && !self.next_homes(context).all(is_slow)
+    }
+
+    /// The replicas that would become the home after this one.
+    fn next_homes(&self, context: &Context<'_>) -> impl Iterator<Item = NodeId> {
         let row = context.ring.row(self.id);
-        let serves = |node| {
-            context.peers.connected(node)
-                && self.peers.iter().any(|peer| peer.node() == node && peer.seems_to_serve(row))
+        let serves = move |node: &NodeId| {
+            context.peers.connected(*node)
+                && self.peers.iter().any(|peer| peer.node() == *node && peer.seems_to_serve(row))
         };
-        self.failover.is_behind(context)
-            && home::candidates(row).skip_while(|node| *node != context.config.node).any(serves)
+        home::candidates(row).skip_while(move |node| *node != context.config.node).filter(serves)
     }
 
     /// Runs a command whose arguments are checked. Returns a read that is too long for a turn.

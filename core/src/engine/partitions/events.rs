@@ -114,6 +114,7 @@ impl Partition {
 
     /// A sync does not return.
     pub(in crate::engine) fn disk_stalled(&mut self, context: &mut Context<'_>) -> bool {
+        self.eventual.iter_mut().for_each(|eventual| eventual.disk_stalled(context));
         self.with_replica(context, Replica::disk_stalled)
     }
 
