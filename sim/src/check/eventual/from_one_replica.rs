@@ -21,7 +21,7 @@ use super::shown::{Described, Shown};
 use super::{CommandId, EventualCheckers, as_in_redis};
 use crate::check::Moment;
 use crate::check::as_modelled::Way;
-use crate::check::model::database::{Answer, Database, Item};
+use crate::check::model::database::{Answer, Database, Item, Value};
 use crate::excuse::Excuse;
 use crate::rare::Rare;
 
@@ -81,7 +81,13 @@ impl EventualCheckers {
         }
         let mut choices = vec![(Database::default(), 1)];
         for name in &names {
-            let sights = self.sights(&place(name), sent, reply);
+            let mut sights = self.sights(&place(name), sent, reply);
+            // SMOVE asks for no destination if its source is missing. With any other source, a
+            // string there would make it fail.
+            if sights.is_empty() && request.spec.name == "smove" && *name != request.args()[0] {
+                let string = Item { value: Value::String(Vec::new()), deadline: None };
+                sights.push((Some(Rc::new(string)), 1));
+            }
             let extended = choices.iter().flat_map(|(database, _)| {
                 sights.iter().map(|(item, now)| {
                     let mut database = database.clone();
