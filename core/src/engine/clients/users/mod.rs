@@ -540,8 +540,10 @@ impl Users {
         if self.compare(as_of, list.term).is_gt() {
             return;
         }
-        // The same users have another digest in another partition.
+        // The same users have another digest in another partition, or once they are written again.
         if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
+            // The other engines need the new digest, because they compare provisos with it.
+            self.has_changed |= list.digest != self.digest;
             self.as_of = as_of;
             self.term = list.term;
             self.digest = list.digest;
