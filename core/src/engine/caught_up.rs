@@ -17,7 +17,7 @@ use core::cell::LazyCell;
 
 use crate::engine::{Engine, ReplicaView, Shared};
 use crate::eventual::is_founded;
-use crate::ids::{Life, NodeId, PartitionId};
+use crate::ids::{Index, Life, NodeId, PartitionId};
 use crate::ring::{Member, NodeRole, Row, Space, State};
 use crate::room::Resource;
 use crate::time::Span;
@@ -206,25 +206,33 @@ impl Case<'_> {
         row.is_new() && !row.nodes().all(|node| ring.nodes().any(|member| member == node))
     }
 
+    /// Whether the replica here shows that its partition has had a leader, and takes commands. The
+    /// ring learns of that later, and never if the partition loses its majority before.
+    fn has_begun(&self, id: PartitionId) -> bool {
+        self.engine.shared.ring.partitioning().has(id)
+            && self.engine.view(id).is_some_and(|view| view.last > Index(0))
+    }
+
     fn shortfall(&self, id: PartitionId, row: Row<'_>) -> Option<Shortfall> {
         let ring = &self.engine.shared.ring;
-        if self.never_begins(row) {
+        let is_new = row.is_new() && !self.has_begun(id);
+        if is_new && self.never_begins(row) {
             return None;
         }
-        let is_settled = row.voters().contains(&self.me) && !row.is_new();
+        let is_settled = row.voters().contains(&self.me) && !is_new;
         let is_relied_on = is_settled || self.is_starting;
         let shortfall = if ring.is_eventual(id) {
             let unsure = self.is_unsure(row).then_some(Shortfall::Lagging);
             self.of_eventual(id, row).or(unsure).filter(|_| is_relied_on)?
         } else if let Some(view) = self.engine.view(id) {
             // The log learns of a new voter before the ring does.
-            let votes = !view.damaged && !row.is_new() && view.config.is_voter(self.me);
+            let votes = !view.damaged && !is_new && view.config.is_voter(self.me);
             self.of_consensus(&view, row).filter(|_| is_relied_on || votes)?
         } else {
             is_relied_on.then_some(Shortfall::Refilling)?
         };
         // The replicas of a new partition are empty, and have lost nothing.
-        let awaits_bootstrap = row.is_new() && shortfall == Shortfall::Refilling;
+        let awaits_bootstrap = is_new && shortfall == Shortfall::Refilling;
         Some(if awaits_bootstrap { Shortfall::Leaderless } else { shortfall })
     }
 

@@ -91,7 +91,7 @@ impl Comparison<'_> {
             } else if lacks && self.reports_leader(id) {
                 self.note(Claim::Led(id), !keeps);
             }
-            if keeps && self.is_caught_up {
+            if keeps && self.is_caught_up && !self.never_begins(id) {
                 self.compare_progress(id, lacks);
             }
             self.compare_replication(id);
@@ -135,6 +135,16 @@ impl Comparison<'_> {
         } else if self.side.leader(id).is_some_and(|leader| applied < leader.commit) {
             self.note(Claim::CaughtUpAt(id, applied), false);
         }
+    }
+
+    /// Whether a node of a partition was removed before the replica here got a first entry, and
+    /// before the ring heard of a leader. The manual leaves it out of being caught up.
+    fn never_begins(&self, id: PartitionId) -> bool {
+        let ring = self.side.ring;
+        let row = ring.row(id);
+        row.is_new()
+            && row.nodes().any(|node| ring.nodes().all(|member| member != node))
+            && self.machines.view(self.node, id).is_none_or(|it| it.last == Index(0))
     }
 
     fn compare_replication(&mut self, id: PartitionId) {
