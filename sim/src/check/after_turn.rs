@@ -153,6 +153,7 @@ fn follow_log(
     } else {
         replica.kept.min(keep.max(new.before))
     };
+    replica.held_intact = replica.held_intact.min(keep.max(new.before));
     let terms = &mut replica.terms;
     while terms.last() < new.last {
         let index = terms.last().next();
@@ -200,6 +201,8 @@ fn take_note(change: &Change<'_>, replica: &mut Replica) {
         }
     } else if change.old.damaged && !new.damaged {
         replica.disk_damaged = false;
+    } else if new.damaged && !change.old.damaged {
+        replica.held_intact = replica.durable().min(new.last);
     }
     // A leader has its vote on disk, and so everything before it.
     let synced = new.role == Role::Leader || new.durable > change.old.durable;

@@ -142,6 +142,8 @@ pub struct Replica {
     /// Its disk holds the entries up to here, whatever it reports. After a restart it counts only
     /// what it has synced again, though its earlier life had synced more.
     pub kept: Index,
+    /// Its disk held the entries up to here when it began to count as damaged while it ran.
+    pub held_intact: Index,
     /// Whether its durable index is certain. After a restart it may have read its log from a cache,
     /// and must sync that first.
     pub trusted: bool,
@@ -171,6 +173,7 @@ impl Replica {
             life: Life(0),
             starts: 0,
             kept: Index(0),
+            held_intact: Index(0),
             trusted: false,
             replay_until: Index(0),
             led_until: Moment(0),
@@ -213,8 +216,17 @@ impl Replica {
 
     /// Whether it has this entry on disk, by its own account.
     pub(crate) fn holds(&self, index: Index, term: Term) -> bool {
-        !self.state.damaged
-            && self.durable() >= index
+        !self.state.damaged && self.has_on_disk(index, term)
+    }
+
+    /// The same, or it had the entry before it learned of a life that it has missed. An earlier
+    /// acknowledgement may still be on its way, and is true.
+    pub(crate) fn has_held(&self, index: Index, term: Term) -> bool {
+        (!self.state.damaged || index <= self.held_intact) && self.has_on_disk(index, term)
+    }
+
+    fn has_on_disk(&self, index: Index, term: Term) -> bool {
+        self.durable() >= index
             && (index <= self.terms.before() || self.terms.at(index) == Some(term))
     }
 

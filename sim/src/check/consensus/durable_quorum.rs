@@ -19,8 +19,7 @@ pub(crate) const NAME: &str = "DurableQuorum";
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {
     let index = partition.commit();
     let Some(entry) = partition.committed(index) else { return };
-    let holders =
-        partition.nodes_where(|replica| replica.disk_damaged || replica.holds(index, entry.term));
+    let holders = partition.nodes_where(|it| it.disk_damaged || it.has_held(index, entry.term));
     // A leader commits before it appends the next configuration.
     let voters = partition.voters_of(if change.fresh { &change.new.state } else { &change.old });
     if !voters.is_quorum(holders) && !partition.forgotten.covers(index) {
@@ -81,6 +80,18 @@ mod tests {
         fixture.replace(2, 2, 2, b"c");
         fixture.replace(2, 2, 1, b"b");
         fixture.sync(1);
+        fixture.commit(1, 2, 8);
+        fixture.violates(NAME);
+    }
+
+    #[test]
+    fn a_replica_that_doubts_its_disk_counts_only_for_earlier_entries() {
+        let mut fixture = Fixture::new(3);
+        fixture.store(&[1, 2], 1, b"a");
+        fixture.change(2, |state| state.damaged = true);
+        fixture.commit(1, 1, 7);
+        fixture.clean();
+        fixture.store(&[1, 2], 1, b"b");
         fixture.commit(1, 2, 8);
         fixture.violates(NAME);
     }
