@@ -265,8 +265,9 @@ impl Snapshots {
             return false;
         }
         // A repeated snapshot may be older than the last one made here, and the log between them is
-        // gone.
-        if force && context.wal.snapshot_index(partition).max(self.newest) > index {
+        // gone. Memory may also have dropped those entries without a snapshot.
+        let saved = context.wal.snapshot_index(partition).max(self.newest);
+        if force && saved.max(raft.log.before()) > index {
             reply(from, InstallSnapshotReply { refused: true, ..anew }, context);
             return false;
         }
