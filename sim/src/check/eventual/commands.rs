@@ -52,8 +52,8 @@ pub(super) struct Commands {
     pub(super) all: Vec<Command>,
     /// By client: the answered writes of its connection, each with the highest reply to WAIT since.
     written: BTreeMap<u32, Vec<(Set, i64)>>,
-    /// The values of the answered writes that begin with [`UNIQUE`], and when each was answered.
-    pub(super) answered: BTreeMap<Vec<u8>, Moment>,
+    /// The keys and values of the answered writes that are [`UNIQUE`], and when each was answered.
+    pub(super) answered: BTreeMap<(Place, Vec<u8>), Moment>,
     /// The answered writes of keys that begin with [`OPEN`].
     pub(super) open: Vec<Set>,
 }
@@ -141,7 +141,7 @@ impl EventualCheckers {
                 let claim = Claim::Level(sender.level);
                 copies::check(&self.partitions[&id], &set, claim, &mut self.found);
             }
-            self.commands.answered.insert(set.value.clone(), self.found.at);
+            self.commands.answered.insert((set.place.clone(), set.value.clone()), self.found.at);
             self.commands.written.entry(sender.client).or_default().push((set, 0));
         }
     }

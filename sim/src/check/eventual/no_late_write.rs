@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use driftless_core::NodeId;
 use driftless_core::crdt::{BatchView, RecordContent};
 
+use super::ledger::Place;
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 use crate::excuse::Excuse;
@@ -19,16 +20,17 @@ use crate::trace::show_bytes;
 /// The name in violations.
 pub(crate) const NAME: &str = "NoLateWrite";
 
-/// Checks a batch. `answered`: the values of the SETs that are answered, of which each is unique.
+/// Checks a batch. `answered`: the keys and values of the SETs that are answered. No two SETs have
+/// the same value, but SETRANGE may form it in another key.
 pub(super) fn check(
-    answered: &BTreeMap<Vec<u8>, Moment>,
+    answered: &BTreeMap<(Place, Vec<u8>), Moment>,
     (writer, behind_ms): (NodeId, Option<u64>),
     batch: &BatchView,
     found: &mut Violations,
 ) {
     for record in &batch.added {
         if let RecordContent::Value { bytes, .. } = &record.content
-            && let Some(answered) = answered.get(bytes)
+            && let Some(answered) = answered.get(&(Place::of(record), bytes.clone()))
             && !Excuse::ClockWentBack
                 .count_if(behind_ms.is_some_and(|ms| found.at <= answered.plus_ms(ms)))
         {
@@ -57,6 +59,7 @@ mod tests {
         fixture.set(2, "k", "#1");
         fixture.sync(2);
         fixture.answers(command, &Reply::Ok);
+        fixture.set(3, "other", "#1");
         fixture.clean();
         fixture.set(3, "k", "#1");
         fixture.violates(NAME);
