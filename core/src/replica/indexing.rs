@@ -14,10 +14,9 @@
 
 use alloc::boxed::Box;
 
-use crate::bytes::Reader;
 use crate::command::{self, SEARCH_STEPS_AN_ITEM};
 use crate::context::{Context, Done};
-use crate::entry::{self, Kind};
+use crate::entry::Operations;
 use crate::ids::{Index, Term};
 use crate::outputs::Work;
 use crate::replica::{Base, Replica};
@@ -30,6 +29,8 @@ const MEMORY_PATIENCE: Span = Span::millis(1_000);
 const LOOK_EVERY: Span = Span::millis(5);
 /// The time between two tries of an index that has not fitted.
 const RETRY_EVERY: Span = Span::millis(10_000);
+/// Bytes of a batch that are searched for an FT.CREATE. The search copies them.
+const SEARCHED_BYTES: usize = 4 << 20;
 
 /// When the indexes of one replica get memory.
 #[derive(Debug, Default)]
@@ -43,6 +44,7 @@ pub(super) struct Indexing {
     /// The last entry that was searched for an FT.CREATE, and whether one was found.
     searched: Index,
     has_logged_index: bool,
+    operations: Option<Operations>,
     /// A term, and until when a commit in it is expected.
     awaited: Option<(Term, Instant)>,
     /// No further handover begins before this time.
@@ -76,12 +78,10 @@ impl Indexing {
     /// Whether the keys have an index, or an unapplied entry defines one.
     fn expects_index(&mut self, base: &Base) -> bool {
         let log = &base.raft().log;
+        let operations = self.operations.get_or_insert_with(|| Operations::within(SEARCHED_BYTES));
         let has_index = |index| {
-            let entry = log.entry(index).and_then(|(_, bytes)| entry::decode(bytes).ok());
-            let Some(batch) = entry.filter(|it| it.kind == Kind::Batch) else { return false };
-            let mut reader = Reader::new(batch.body);
-            let operations = || entry::take_operation(&mut reader).ok().flatten();
-            core::iter::from_fn(operations).any(|it| command::changes_indexes(it.bytes))
+            let batch = log.entry(index).and_then(|(_, bytes)| operations.of(bytes));
+            batch.is_some_and(|(_, mut all)| all.any(|it| command::changes_indexes(it.bytes)))
         };
         let mut unseen = (self.searched.max(base.applied()).next().0..=log.last().0).map(Index);
         self.searched = log.last();
@@ -172,6 +172,7 @@ impl Replica {
         if is_current && raft.log.term(base.applied()) == Some(raft.term()) {
             base.store.note_caught_up();
             indexing.has_logged_index = false;
+            indexing.operations = None;
         }
         indexing.is_replaying = !base.store.has_met_old_indexes()
             && indexing.expects_commit(base, context)

@@ -3,8 +3,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::operations::Operations;
 use crate::command::{self, Effect, Step};
+use crate::entry::Operations;
 use crate::ids::{BatchId, Index, Life, NodeId, Term};
 use crate::placement::KeyspaceSet;
 use crate::time::WallTime;

@@ -6,7 +6,6 @@
 
 mod batches;
 mod flushes;
-mod operations;
 mod stretch;
 mod timeline;
 mod undo;

@@ -4,8 +4,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::batches::Batches;
-use super::operations::Operations;
 use crate::command::{self, Effect, Piece, Step};
+use crate::entry::Operations;
 use crate::ids::{BatchId, Index};
 use crate::placement::KeyspaceSet;
 use crate::store::Store;

@@ -8,14 +8,21 @@ use crate::time::Stamp;
 
 /// Joins the parts of large batches.
 #[derive(Debug, Default)]
-pub(super) struct Operations {
+pub(crate) struct Operations {
     parts: Vec<u8>,
     awaits_rest: bool,
+    /// The bytes of a batch that it joins at most.
+    most: Option<usize>,
 }
 
 impl Operations {
+    /// Reads only the operations in about the first `most` bytes of a batch.
+    pub(crate) fn within(most: usize) -> Self {
+        Self { most: Some(most), ..Self::default() }
+    }
+
     /// The stamp and the operations of the next entry. A large batch counts at its last part.
-    pub(super) fn of<'a>(
+    pub(crate) fn of<'a>(
         &'a mut self,
         entry: &'a [u8],
     ) -> Option<(Stamp, impl Iterator<Item = Operation<'a>> + use<'a>)> {
@@ -23,7 +30,8 @@ impl Operations {
         if !core::mem::replace(&mut self.awaits_rest, kind == Kind::Part) {
             self.parts.clear();
         }
-        if matches!(kind, Kind::Part | Kind::Rest) {
+        let has_room = self.most.is_none_or(|most| self.parts.len() < most);
+        if matches!(kind, Kind::Part | Kind::Rest) && has_room {
             self.parts.extend_from_slice(body);
         }
         let mut reader = Reader::new(match kind {
