@@ -76,6 +76,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.base.raft().log.entry(index)
     }
 
+    /// The term of an entry that is in memory, or is the last one that is not.
+    pub fn term_at(&self, index: Index) -> Option<Term> {
+        self.replica.base.raft().log.term(index)
+    }
+
     /// Whether its leader gets entries committed. A leader that does not cannot serve clients.
     pub fn commits(&self) -> bool {
         let Shared { now, config, .. } = &self.engine.shared;

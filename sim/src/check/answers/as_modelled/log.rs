@@ -331,8 +331,8 @@ impl Log {
 
     /// How many of the last committed entries a replica does not have.
     fn missing_in(&self, view: &ReplicaView<'_>) -> usize {
-        let differs = |index: &usize| match view.entry(Index(*index as u64)) {
-            Some((term, _)) => term != self.links[*index].term,
+        let differs = |index: &usize| match view.term_at(Index(*index as u64)) {
+            Some(term) => term != self.links[*index].term,
             None => *index as u64 > view.last.0,
         };
         (1..self.links.len()).rev().take_while(differs).count()
@@ -618,8 +618,8 @@ impl Log {
         let is_due = insists || is_latest && self.compared < self.steps.len();
         let link = self.links.get(view.applied.0 as usize).filter(|_| is_due && !self.is_lost);
         let Some(Link { term, state, .. }) = link else { return Ok(()) };
-        let has_same_entry =
-            view.entry(view.applied).map_or(!self.has_lost_writes, |it| it.0 == *term);
+        let has_same_entry = view.term_at(view.applied) == Some(*term)
+            && (view.applied > view.before || !self.has_lost_writes);
         if !has_same_entry || view.corrupt || view.within_entry || self.partitioning.is_none() {
             return Ok(());
         }

@@ -272,6 +272,9 @@ impl Session {
         if !KEYSPACES.contains(&keyspace) {
             return Due::Nothing;
         }
+        if is_too_large(&request, answer) {
+            return Due::Refused(vec![request]);
+        }
         if spec.runs_script() {
             // The log does not show the limits of a script that ran as a read, but an error may.
             let text = String::from_utf8_lossy(answer);
@@ -330,10 +333,7 @@ impl Session {
                 Excuse::ScriptNearLimit.count_if(!matches!(body.ending(), Ending::Never));
                 true
             }
-            // Only this key of the grammar is more than a coordinator may copy.
-            _ if is_error(answer, &["ERR the transaction is too large"]) => {
-                request.keys().iter().any(|key| key == b"{a}huge")
-            }
+            _ if is_too_large(request, answer) => true,
             _ if self.must_cross || !is_error(answer, &["CROSSSLOT"]) => false,
             Some((_, calls)) => {
                 calls.iter().filter_map(|it| request.call(it)).any(|it| is_unnamed(&it))
@@ -492,4 +492,10 @@ fn reason_of(answer: &[u8]) -> Bytes {
 /// Whether a command runs at once within a transaction.
 fn ends_or_nests(request: &Request) -> bool {
     ["exec", "discard", "multi", "watch", "reset", "quit"].contains(&request.spec.name)
+}
+
+/// Whether a coordinator has refused to copy the only key of the grammar that can be too large.
+fn is_too_large(request: &Request, answer: &[u8]) -> bool {
+    let is_huge = |key: &Vec<u8>| key == b"{a}huge";
+    is_error(answer, &["ERR the transaction is too large"]) && request.keys().iter().any(is_huge)
 }
