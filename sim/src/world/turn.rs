@@ -370,6 +370,8 @@ impl World {
                     }
                 }
                 Event::Forgot { .. } | Event::Outlived { .. } => {
+                    // A disk that has returned passes for repaired until it hears of a later life.
+                    self.machines.nodes[node].damaged |= self.machines.nodes[node].has_lost_disk;
                     self.workloads.queues.popped.replies_dropped();
                 }
                 Event::Reconfigured { step: MoveStep::Final, .. } => {
