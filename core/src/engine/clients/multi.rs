@@ -49,6 +49,8 @@ const ABORTED_BY_LOGIN: &str = "EXECABORT Transaction discarded because of: NOPE
 
 /// Bytes that the answer to a long read counts while it runs.
 const LONG_BYTES: usize = 128 << 10;
+/// Long reads that a transaction may begin under any limit. Their answers may well be short.
+const LEAST_LONG: usize = 8;
 
 impl Clients {
     /// Adds a command to the transaction of its client, or refuses it.
@@ -298,10 +300,11 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let most = answers_most(context.config.limits.result_bytes);
+        let most_long = (most / LONG_BYTES).max(LEAST_LONG);
         let long = context.counts.long;
         while let Some((other, ticket)) = context.sessions.next_in_exec(id) {
             let running = context.counts.long.saturating_sub(long) as usize;
-            let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
+            let is_full = client(ticket, context).joined.is_full() || running > most_long;
             if is_full && may_be_left_out(other.spec) {
                 context.reply(ticket, Proto::Resp2, |reply| answers_too_long(most, reply));
                 continue;
