@@ -39,7 +39,13 @@ pub(super) fn check(partition: &mut Partition, node: NodeId, new: &State, found:
 
 /// Checks what a node has recovered against what its disk had.
 pub(super) fn recovered(partition: &Partition, node: NodeId, new: &State, found: &mut Violations) {
-    if let Some(dot) = partition.replica(node).on_disk().unknown_to(new) {
+    let disk = partition.replica(node).on_disk();
+    let ledger = &partition.ledger;
+    // A salvage forgets `seen` (R17), and reads entries behind a gap, which may remove records.
+    let has_read_on = new.seen.is_empty() && new.last > disk.last;
+    let is_outranked = |dot| ledger.get(dot).is_some_and(|it| ledger.is_outranked(it));
+    let is_removed = |dot| has_read_on && (!ledger.is_living(dot) || is_outranked(dot));
+    if let Some(dot) = disk.beyond(new).find(|dot| !new.knows(*dot) && !is_removed(*dot)) {
         let who = partition.who(node);
         let what = partition.describe(dot);
         found.report(NAME, || format!("{who}: had synced {what}, and lacks it after a start"));
