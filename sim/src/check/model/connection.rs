@@ -33,7 +33,8 @@ impl Connection {
             }),
             ("hello", _) => self.greet(&words),
             ("reset", _) => {
-                *self = Self::default();
+                // As in Redis, the same library is still behind the connection.
+                *self = Self { library: std::mem::take(&mut self.library), ..Self::default() };
                 Answer::Status("RESET")
             }
             ("quit" | "asking" | "readonly" | "readwrite" | "monitor", _) => Answer::OK,
