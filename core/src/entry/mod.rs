@@ -8,9 +8,12 @@
 //! A batch that is too large for one entry is cut. Its parts are entries of their own, directly one
 //! behind the other. If another entry comes between them, the rest never follows.
 
+mod operations;
+
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_u8, put_u32, put_u64};
+pub(crate) use crate::entry::operations::Operations;
 use crate::ids::{Life, NodeId};
 use crate::message::{Sequence, put_proto, put_sequence, take_proto, take_sequence};
 use crate::quorum::Config;
