@@ -40,6 +40,8 @@ pub(super) struct Indexing {
     /// When to try the starved indexes again.
     retry_at: Option<Instant>,
     /// Whether entries from before the start are unapplied, and an index waits for them.
+    awaits_replay: bool,
+    /// Whether they are being applied, or may be soon.
     is_replaying: bool,
     /// The last entry that was searched for an FT.CREATE, and whether one was found.
     searched: Index,
@@ -174,9 +176,15 @@ impl Replica {
             indexing.has_logged_index = false;
             indexing.operations = None;
         }
-        indexing.is_replaying = !base.store.has_met_old_indexes()
-            && indexing.expects_commit(base, context)
-            && indexing.expects_index(base);
+        let is_behind = !base.store.has_met_old_indexes();
+        let expects_commit = is_behind && indexing.expects_commit(base, context);
+        indexing.awaits_replay = is_behind && indexing.expects_index(base);
+        indexing.is_replaying = indexing.awaits_replay && expects_commit;
+    }
+
+    /// Whether the next term would make it load an index.
+    pub(crate) fn awaits_replay(&self) -> bool {
+        self.indexing.awaits_replay
     }
 
     /// A leader that scans for a load gives way to a voter that can answer. Returns whether it has

@@ -80,21 +80,24 @@ impl IndexLoads {
 
     #[cold]
     fn review_now(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let mut loads = false;
+        let mut may_load = false;
         let mut leads = false;
         let mut waits = context.peers.peers().iter().any(|peer| peer.alive && peer.loads_index);
         partitions.each(context, |partition, context| {
             let Some(replica) = &mut partition.replica else { return false };
             replica.review_load(context);
-            if !replica.loads_index() || !context.partitioning.has(partition.id) {
+            if !context.partitioning.has(partition.id) {
                 return false;
             }
-            loads = true;
+            may_load |= replica.loads_index() || replica.awaits_replay();
+            if !replica.loads_index() {
+                return false;
+            }
             leads |= replica.base.raft().leads();
             waits |= has_nobody_to_answer(replica, context);
             replica.hand_over_load(context)
         });
-        let pause = if loads || waits { Span(0) } else { context.config.timing.heartbeat_every };
+        let pause = if may_load || waits { Span(0) } else { context.config.timing.heartbeat_every };
         self.review_at = context.now.mono.plus(pause);
         tell_nodes(leads, context);
         self.tell_engines(waits, context);
