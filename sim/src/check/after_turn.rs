@@ -26,6 +26,7 @@ struct Readers<'a> {
 impl Checkers {
     /// Checks a replica. `fresh`: it was just recovered.
     pub(super) fn look(&mut self, node: NodeId, engine: EngineId, new: &Observed<'_>, fresh: bool) {
+        self.follow_founding(node, &new.state);
         let may_lose = self.setup.may_lose_writes;
         let may_lack = may_lose && self.follow_losses(node, new);
         let Some(partition) = self.cluster.partition_mut(new.state.partition) else { return };

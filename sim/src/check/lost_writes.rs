@@ -11,7 +11,7 @@ use driftless_core::{Index, NodeId, PartitionId, Role, Term};
 
 use super::cluster_view::{Partition, Replica};
 use super::history::{KeyId, OperationId};
-use super::observe::Observed;
+use super::observe::{Observed, ReplicaState};
 use super::{Checkers, Moment};
 use crate::excuse::Excuse;
 
@@ -146,6 +146,29 @@ impl Checkers {
         forgotten.given_up.push((lost.0, term));
         self.void_since(id, lost, (Moment(0), Excuse::AcceptedLoss));
         self.forget_entries(id, lost.0);
+    }
+
+    /// Forgets the history of a partition that is founded again, because wiped disks have left only
+    /// blank replicas. Its terms and entries will repeat the old numbers.
+    pub(super) fn follow_founding(&mut self, node: NodeId, new: &ReplicaState) {
+        let id = new.partition;
+        let is_blank = |state: &ReplicaState| state.term == Term(0) && state.last == Index(0);
+        let Some(partition) = self.cluster.partition_mut(id) else { return };
+        let last = partition.commit();
+        let replicas = || partition.replicas.iter();
+        let was_damaged = || replicas().any(|it| it.node == node && it.state.damaged);
+        let takes_part = is_blank(new) && !new.damaged && was_damaged();
+        let is_corrupt = |it: &Replica| it.disk_damaged && !self.wiped.contains(&it.node);
+        let has_no_copy = || replicas().all(|it| is_blank(&it.state) && !is_corrupt(it));
+        if takes_part && last > Index(0) && has_no_copy() && replicas().any(|it| it.disk_damaged) {
+            partition.give_up(Index(1));
+            partition.term_start = <_>::default();
+            self.election_safety.forget(id);
+            self.log_matching.forget(id);
+            self.found.expect_lost_writes();
+            self.void_since(id, (Index(1), last), (Moment(0), Excuse::AcceptedLoss));
+            self.forget_entries(id, Index(1));
+        }
     }
 
     fn void_since(

@@ -209,6 +209,8 @@ pub struct Checkers {
     policy: Policy,
     /// The nodes whose last process has ended without a loss of written bytes.
     killed: Vec<NodeId>,
+    /// The nodes whose latest damage has emptied their disks.
+    pub(crate) wiped: Vec<NodeId>,
 }
 
 impl Checkers {
@@ -249,6 +251,7 @@ impl Checkers {
             exports: <_>::default(),
             policy: Policy::NoEviction,
             killed: Vec::new(),
+            wiped: Vec::new(),
             setup,
         }
     }
@@ -458,6 +461,7 @@ impl Checkers {
                 repair_is_new::note_damage(partition, place, self.found.at);
             }
         }
+        self.wiped.retain(|it| *it != node);
         self.lives.disk_damaged(node);
     }
 

@@ -47,6 +47,7 @@ impl Context<'_> {
             // It may reach no other node before it starts. Only a lone founder has to.
             self.machines.nodes[node].joined &= self.options.founders() == 1;
             self.checkers.disk_damaged(name);
+            self.checkers.wiped.push(name);
         } else {
             let swaps = how == Damage::Swapped;
             disks.for_each(if swaps { Disk::swap } else { Disk::put_back });

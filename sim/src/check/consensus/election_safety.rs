@@ -27,6 +27,11 @@ pub(crate) struct ElectionSafety {
 }
 
 impl ElectionSafety {
+    /// A partition begins anew, without any of its promises.
+    pub(crate) fn forget(&mut self, partition: PartitionId) {
+        self.leaders.retain(|(id, _), _| *id != partition);
+    }
+
     /// A replica leads, or has led within the turn.
     pub(crate) fn leads(
         &mut self,

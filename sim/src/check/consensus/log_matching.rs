@@ -44,6 +44,11 @@ struct Seen {
 }
 
 impl LogMatching {
+    /// A partition begins anew, without any of its entries.
+    pub(crate) fn forget(&mut self, partition: PartitionId) {
+        self.partitions.remove(&partition);
+    }
+
     /// An entry has entered a log. Returns whether it matches.
     pub(crate) fn entered(
         &mut self,
