@@ -187,8 +187,12 @@ impl Clients<'_> {
             it.loaded.is_none_or(|at| at >= pending.since)
                 && self.longest_since(it.started) >= patience
         });
-        let is_out = |id| self.has_had_outage(node, id, pending.since.saturating_sub(patience));
-        is_loading && (is_out(machines.partitioning().first()) || is_out(PartitionId::RING))
+        let since = pending.since.saturating_sub(patience);
+        let is_out = |id| self.has_had_outage(node, id, since);
+        let first = machines.partitioning().first();
+        // The partition that kept the users before a cutover was sealed, and so answered nobody.
+        let switched = self.connections.incidents.switched(node, first, Moment(machines.now));
+        is_loading && (is_out(first) || is_out(PartitionId::RING) || switched > Moment(since))
     }
 
     /// Whether the node of a client has given up waiting for a cutover, or has missed one that
