@@ -3,8 +3,8 @@
 //! Each engine of the client's node has a part in such a command anyway. Before it gives that
 //! part, it asks the same engine of the other nodes, and adds their parts to its own.
 //!
-//! **Invariant: a node runs such a command at most once, and a kill or unblock without an error has
-//! run on all members that it concerns.** Nothing is sent again: it could hit later connections.
+//! **Invariant: a node runs a kill or unblock at most once, and one without an error has run on all
+//! members that it concerns.** Only a list is sent again: the others could hit later connections.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -25,6 +25,8 @@ use crate::time::{Instant, Span};
 
 /// The longest wait for a node that seems to run.
 const PATIENCE: Span = Span::millis(2_000);
+/// A node drops its part of a list while its link is swamped, so it is asked again this often.
+const REPEAT_EVERY: Span = Span::millis(500);
 
 /// The commands that one engine shares with the same engine of other nodes.
 #[derive(Debug, Default)]
@@ -50,6 +52,8 @@ struct OpenCommand {
     awaited: BTreeSet<NodeId>,
     missed: BTreeSet<NodeId>,
     until: Instant,
+    /// When a list asks the awaited nodes again.
+    repeat_at: Option<Instant>,
 }
 
 /// Whether the commands of a connection cover all nodes. Clients in cluster mode ask each node
@@ -87,23 +91,25 @@ impl ClusterWide {
         let unasked = others
             .filter(|node| ids.is_empty() || ids.iter().any(|id| may_have(*node, *id)))
             .collect();
+        let is_list = matches!(effect, Effect::List(_));
         let command = OpenCommand {
             origin,
             proto: asked.proto,
             args: asked.args.encoded(),
-            is_list: matches!(effect, Effect::List(_)),
+            is_list,
             parts: Vec::from([own.to_vec()]),
             unasked,
             awaited: BTreeSet::new(),
             missed: BTreeSet::new(),
             until: context.now.mono.plus(PATIENCE),
+            repeat_at: is_list.then(|| context.now.mono.plus(REPEAT_EVERY)),
         };
         context.sessions.room.take(command.memory());
         self.last_serial += 1;
         self.open.insert(Exchange { life: context.life, serial: self.last_serial }, command);
     }
 
-    /// Whether the command of another node should run: it is no copy, and was not overtaken.
+    /// Whether another node's kill or unblock should run: it is no copy, and was not overtaken.
     pub(super) fn admits(&mut self, from: NodeId, exchange: Exchange) -> bool {
         let last = self.taken.entry(from).or_default();
         let is_new = exchange > *last;
@@ -130,6 +136,7 @@ impl ClusterWide {
         if !command.awaited.remove(&from) {
             return Ok(());
         }
+        command.unasked.remove(&from);
         if is_usable {
             context.sessions.room.take(bytes.len());
             command.parts.push(bytes.to_vec());
@@ -155,9 +162,9 @@ impl ClusterWide {
         });
     }
 
-    /// When the oldest command gives up.
+    /// When a command next gives up, or asks again.
     pub(in crate::engine) fn wake(&self) -> Option<Instant> {
-        self.open.first_key_value().map(|(_, command)| command.until)
+        self.open.values().flat_map(|it| it.repeat_at.into_iter().chain([it.until])).min()
     }
 
     /// The bytes of the open commands and their parts.
@@ -168,6 +175,11 @@ impl ClusterWide {
 
 impl OpenCommand {
     fn ask(&mut self, exchange: Exchange, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        if let Some(at) = self.repeat_at.as_mut().filter(|at| **at <= now) {
+            *at = now.plus(REPEAT_EVERY);
+            self.unasked.extend(&self.awaited);
+        }
         self.unasked.retain(|&node| {
             context.need(node);
             if !context.begun || !context.peers.connected(node) || is_swamped(node, context) {

@@ -197,7 +197,7 @@ impl Clients {
         if !matches!(name, Some("client|list" | "client|kill" | "client|unblock")) {
             return Err(Malformed);
         }
-        if !self.cluster_wide.admits(from, exchange) {
+        if name != Some("client|list") && !self.cluster_wide.admits(from, exchange) {
             return Ok(());
         }
         let mut bytes = Vec::new();
