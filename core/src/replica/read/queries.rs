@@ -15,7 +15,7 @@ use crate::message::{Finding, Query, Question, UserList};
 use crate::replica::base::Base;
 use crate::replica::read::changes::index_of;
 use crate::replica::read::tracking::list_changes;
-use crate::replica::transactions::participant::{Asker, Participant};
+use crate::replica::transactions::participant::{self, Asker, Participant};
 use crate::replica::{CHANGES_HOLD, Replica};
 use crate::time::{Instant, Span};
 
@@ -172,7 +172,7 @@ impl Replica {
     pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         let question = query.question;
         if let Question::Transaction(order) = question
-            && self.base.accepts()
+            && participant::takes(&order, &self.base)
         {
             let Self { participant, base, holds, submissions, .. } = self;
             let asker = Asker::new(from, query);

@@ -160,8 +160,10 @@ impl Participant {
     /// When an active participant needs a turn even if nothing arrives.
     pub(in crate::replica) fn deadline(&self, base: &Base, now: Instant) -> Option<Instant> {
         let Self { locked, round, has_fewer_locks, .. } = self;
-        let has_work = locked.as_ref().map_or(round.is_some(), |locked| locked.piece.is_some());
-        let can_work = has_work && may_propose(base);
+        let can_work = match locked {
+            Some(locked) => locked.piece.is_some() && may_unlock(base),
+            None => round.is_some() && may_propose(base),
+        };
         let at = if *has_fewer_locks || can_work { now } else { locked.as_ref()?.remind_at };
         Some(at.max(Instant(now.0 + 1)))
     }
@@ -267,6 +269,23 @@ fn may_propose(base: &Base) -> bool {
     base.accepts() && !base.is_proposing()
 }
 
+/// Whether this replica takes an order now. A transfer waits for the reads of its leader, and those
+/// may wait for the end of the locks. So that leader still takes its piece.
+pub(in crate::replica) fn takes(order: &Order<'_>, base: &Base) -> bool {
+    base.accepts() || matches!(order, Order::Finish { .. }) && holds_transfer_up(base)
+}
+
+fn may_unlock(base: &Base) -> bool {
+    (base.accepts() || holds_transfer_up(base)) && !base.is_proposing()
+}
+
+/// Whether a leader has work that must end before it sends `TimeoutNow`. After that order, its log
+/// must not grow.
+fn holds_transfer_up(base: &Base) -> bool {
+    let may_append = base.raft.leading().is_some_and(|leading| !leading.has_ordered());
+    base.raft.has_duties && may_append && !base.is_corrupt()
+}
+
 /// Whether an entry may take locks.
 fn may_lock(bytes: &[u8]) -> bool {
     let Some(entry) = entry::decode(bytes).ok().filter(|_| entry::needs_sync(bytes)) else {
@@ -284,9 +303,9 @@ fn may_lock(bytes: &[u8]) -> bool {
 
 /// Before the held commands: proposes the piece, if it has come.
 pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
-    let may_propose = may_propose(&replica.base);
+    let may_unlock = may_unlock(&replica.base);
     let Some(Locked { batch: Some(batch), keys, piece: Some(piece), .. }) =
-        replica.participant.locked.take_if(|locked| locked.piece.is_some() && may_propose)
+        replica.participant.locked.take_if(|locked| locked.piece.is_some() && may_unlock)
     else {
         return;
     };
