@@ -430,7 +430,7 @@ impl Replica {
         }
         brake::acknowledge(&mut self.base, &self.memory, &self.scrub, context);
         self.base.raft.has_duties = self.reads.needs_leader()
-            || self.channels.owes_events(&self.base)
+            || self.channels.owes_events(&self.base, context)
             || self.base.owes_parts(context);
         self.base.raft.send_appends(&mut context.raft());
         self.continue_snapshot(context);

@@ -193,7 +193,7 @@ impl Replica {
         if has_successor {
             return;
         }
-        if owes_parts || self.channels.owes_events(&self.base) {
+        if owes_parts || self.channels.owes_events(&self.base, context) {
             self.retires_in = Some(self.base.raft.term());
         } else {
             self.resign(context);
@@ -203,7 +203,8 @@ impl Replica {
     /// Retires at the end of a turn, unless events or a large write still hold that up.
     #[cold]
     pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let is_held_up = self.channels.owes_events(&self.base) || self.base.owes_parts(context);
+        let is_held_up =
+            self.channels.owes_events(&self.base, context) || self.base.owes_parts(context);
         if !is_held_up && self.retires_in.take() == Some(self.base.raft.term()) {
             self.retire(context);
             // A former leader gives its waiting commands back.

@@ -58,15 +58,19 @@ impl Channels {
         }
     }
 
-    /// Whether committed entries may have events that only this leader would publish.
+    /// Whether committed entries may have events that only this leader would publish. Their loss
+    /// would close all subscribers, also those of other partitions.
     #[inline]
-    pub(in crate::replica) fn owes_events(&self, base: &Base) -> bool {
+    pub(in crate::replica) fn owes_events(&self, base: &Base, context: &Context<'_>) -> bool {
         let has_subscribers = |kind| !self.subscribers.of(kind).is_empty();
         // A new leader asks for the subscribers only once it has something for them.
         let has_yet_to_ask =
             || base.store.has_event_setting() && !self.has_asked_in(base.raft.term());
-        let may_have_subscribers =
-            || ChannelKind::ALL.into_iter().any(has_subscribers) || has_yet_to_ask();
+        // The setting is no guide here, because the entries that wait may switch events on.
+        let has_audience = || !context.sessions.channels.audience.is_empty();
+        let may_have_subscribers = || {
+            ChannelKind::ALL.into_iter().any(has_subscribers) || has_yet_to_ask() || has_audience()
+        };
         let may_get_events = || base.applied < base.raft.commit() && may_have_subscribers();
         !self.events.is_empty() || may_get_events()
     }
