@@ -160,11 +160,14 @@ impl Checkers {
         let takes_part = is_blank(new) && !new.damaged && was_damaged();
         let is_corrupt = |it: &Replica| it.disk_damaged && !self.wiped.contains(&it.node);
         let has_no_copy = || replicas().all(|it| is_blank(&it.state) && !is_corrupt(it));
-        if takes_part && last > Index(0) && has_no_copy() && replicas().any(|it| it.disk_damaged) {
+        if !(takes_part && has_no_copy() && replicas().any(|it| it.disk_damaged)) {
+            return;
+        }
+        partition.term_start = <_>::default();
+        self.election_safety.forget(id);
+        self.log_matching.forget(id);
+        if last > Index(0) {
             partition.give_up(Index(1));
-            partition.term_start = <_>::default();
-            self.election_safety.forget(id);
-            self.log_matching.forget(id);
             self.found.expect_lost_writes();
             self.void_since(id, (Index(1), last), (Moment(0), Excuse::AcceptedLoss));
             self.forget_entries(id, Index(1));
