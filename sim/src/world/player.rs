@@ -72,6 +72,7 @@ impl Player<'_, '_> {
             Input::Handoff(from, bytes) => {
                 self.hash.bytes(tag::BYTES_IN, (1, u32::from(from.0)), &bytes);
                 call!(Turn::handoff(self.turn, from, &bytes));
+                self.wire.takes_handoff(self.node, &bytes);
                 self.pool.give(bytes);
             }
             Input::Secrets(number, outcomes) => {

@@ -14,7 +14,10 @@ const ANSWER: u8 = 15;
 const RELAY: u8 = 22;
 const PIECE: u8 = 23;
 const EVENTUAL: u8 = 32;
+const MEMO: u8 = 35;
 const DELIVERY: u8 = 55;
+/// The kind within a memo of another engine.
+const RECEIPT: u8 = 21;
 /// The kind within an eventual frame.
 const SUMMARY: u8 = 4;
 
@@ -116,7 +119,7 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     let reader = &mut Reader::new(whole);
     let kind = reader.u8()?;
     let is_of_raft = matches!(kind, APPEND_ENTRIES..=REQUEST_VOTE_REPLY | TIMEOUT_NOW);
-    if !is_of_raft && !matches!(kind, ANSWER | RELAY | PIECE | EVENTUAL | DELIVERY) {
+    if !is_of_raft && !matches!(kind, ANSWER | RELAY | PIECE | EVENTUAL | MEMO | DELIVERY) {
         return Ok(None);
     }
     if xxh3_64(whole) as u32 != checksum {
@@ -129,6 +132,7 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
         RELAY => take_relayed(link.own, reader)?,
         PIECE => Some(frame(PartitionId(0), Term(0), Body::Piece)),
         DELIVERY => Some(frame(PartitionId(0), Term(0), Body::Delivery)),
+        MEMO => (reader.u8()? == RECEIPT).then(|| frame(PartitionId(0), Term(0), Body::Delivery)),
         ANSWER => Some(frame(PartitionId(reader.u32()?), Term(0), Body::Answer)),
         EVENTUAL => {
             let _version = reader.u8()?;

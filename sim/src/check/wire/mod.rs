@@ -35,6 +35,7 @@ struct Traffic {
     wake_at: Option<Instant>,
     received: Vec<Frame>,
     sent: Vec<Frame>,
+    handoffs: Vec<Frame>,
     /// The nodes to which a connection has broken.
     resets: Vec<NodeId>,
     /// Whether the engine has dropped some of its input, or a peer has come or gone.
@@ -91,6 +92,7 @@ impl Wire {
         self.turn.now = now;
         self.turn.received.clear();
         self.turn.sent.clear();
+        self.turn.handoffs.clear();
         self.turn.resets.clear();
     }
 
@@ -102,6 +104,11 @@ impl Wire {
     /// That engine has taken whole frames.
     pub(crate) fn receives(&mut self, own: NodeId, peer: NodeId, bytes: &[u8]) {
         frames::read(Link { own, peer }, bytes, &mut self.turn.received);
+    }
+
+    /// That engine has taken frames of another engine of its node.
+    pub(crate) fn takes_handoff(&mut self, own: NodeId, bytes: &[u8]) {
+        frames::read(Link { own, peer: own }, bytes, &mut self.turn.handoffs);
     }
 
     /// That engine has learnt that its connection to a node broke.

@@ -232,8 +232,8 @@ impl Leadership {
             }
             let replies = |it: &Frame| it.peer == node && matches!(it.body, Body::Answer);
             // A receipt releases the reply to PUBLISH, which has no entry.
-            let has_receipt =
-                step.traffic.received.iter().any(|it| matches!(it.body, Body::Delivery));
+            let mut arrived = step.traffic.received.iter().chain(&step.traffic.handoffs);
+            let has_receipt = arrived.any(|it| matches!(it.body, Body::Delivery));
             require!(
                 !is_new || has_receipt || !step.sent().any(replies),
                 "replies to node {} without its commit index {}",
