@@ -248,6 +248,11 @@ impl Engine {
         })
     }
 
+    /// Whether the first sync of this run has returned. Until then, it talks to no other node.
+    pub fn has_begun(&self) -> bool {
+        self.shared.begun
+    }
+
     /// Bytes of log on disk.
     pub fn log_bytes(&self) -> u64 {
         self.shared.wal.bytes()

@@ -19,7 +19,8 @@ impl Clients<'_> {
         };
         // A fault elsewhere may have withheld the ring that shows the way to the leader.
         let lacks_ring = own.is_none_or(|it| it.outdated > since);
-        is_out(id) || lacks_ring && machines.all_partitions().any(is_out)
+        let is_mute = own.is_some_and(|it| it.first_synced > since);
+        is_mute || is_out(id) || lacks_ring && machines.all_partitions().any(is_out)
     }
 
     /// Whether a leader has long spared a full disk, until then at least, and its other voters have

@@ -22,6 +22,8 @@ pub(super) struct EngineTimes {
     stepped_ms: u64,
     /// Its first turn.
     pub(super) started: Time,
+    /// When its first sync returns, if that is slow. Until then, it talks to no other node.
+    pub(super) first_synced: Time,
     /// When it first had a founded ring, and users that a leader had confirmed.
     pub(super) loaded: Option<Time>,
     /// When it last began a life.
@@ -51,6 +53,9 @@ impl Readiness {
         let own = self.0.entry(place).or_default();
         if own.boot != Some(machine.boot) {
             *own = EngineTimes { boot: Some(machine.boot), started: now, ..EngineTimes::default() };
+        }
+        if !engine.has_begun() {
+            own.first_synced = machine.threads[place.1].worker.slow_until;
         }
         if own.loaded.is_none() && engine.users_known().is_some() && engine.serves_eventual() {
             own.loaded = Some(now);
