@@ -27,7 +27,11 @@ impl Clients<'_> {
         let is_write = writes(pending);
         if reply[0] == b'-' || reply::has_lost_outcome(reply) {
             let route = self.route_of(client, pending);
-            let is_seen = |cause| self.is_seen(cause, (client, pending), &route);
+            // In an eventual EXEC, the write whose outcome is lost may have passed the reads.
+            let is_seen = |cause| {
+                cause == Seen::LaterWrite && reply[0] == b'*' && !route.eventual.is_empty()
+                    || self.is_seen(cause, (client, pending), &route)
+            };
             if let Some(what) = error_fits::judge_transient(reply, is_seen) {
                 self.report_violation(error_fits::NAME, format!("client {client}: {what}"));
             }
