@@ -9,10 +9,13 @@ use crate::queue::SECOND;
 use crate::world::World;
 
 /// Waits for the replicas of a settled cluster. An index that did not fit is tried again after ten
-/// seconds.
+/// seconds, and a partition with locks may have yet to get its piece of an FT.CREATE.
 pub(in crate::world) fn check_indexes(world: &mut World) {
-    if find(world, unready).is_some() {
-        world.run_while(world.machines.now + 25 * SECOND, |world| find(world, unready).is_none());
+    let is_locked = |_, view: &ReplicaView<'_>| view.store().has_locks().then(String::new);
+    let is_settled =
+        |world: &World| find(world, unready).or_else(|| find(world, is_locked)).is_none();
+    if !is_settled(world) {
+        world.run_while(world.machines.now + 25 * SECOND, is_settled);
     }
     let what = find(world, unready).or_else(|| find(world, audit)).or_else(|| other_catalog(world));
     if let Some(what) = what {
