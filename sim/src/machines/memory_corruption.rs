@@ -79,7 +79,10 @@ impl Corruption {
         };
         let right = value(engine);
         let key = Key { keyspace: Keyspace(0), name: &name };
-        assert!(engine.spoil(partition, key, false), "it was there a moment ago, and is not empty");
+        // A snapshot may share the memory of that key just now.
+        if !engine.spoil(partition, key, false) {
+            return;
+        }
         let wrong = value(engine);
         let differs_at = right.iter().zip(&wrong).take_while(|(one, other)| one == other).count();
         context.counts.corrupted += 1;
