@@ -61,6 +61,13 @@ pub(super) struct Commands {
 impl EventualCheckers {
     /// A client sends a command. Its words have one space between them.
     pub(crate) fn sent(&mut self, at: Moment, sender: Sender, line: String) -> CommandId {
+        // These may store the value of an earlier SET once more.
+        if let ["SETRANGE" | "SETBIT" | "BITFIELD" | "APPEND", name, ..] =
+            line.split(' ').collect::<Vec<_>>()[..]
+        {
+            let edited = Place { keyspace: sender.keyspace, name: Some(name.into()) };
+            self.commands.answered.retain(|(place, _), _| *place != edited);
+        }
         self.commands.all.push(Command { sender, sent: at, line, right: None, increment: None });
         CommandId(self.commands.all.len() - 1)
     }

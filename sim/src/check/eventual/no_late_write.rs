@@ -64,4 +64,16 @@ mod tests {
         fixture.set(3, "k", "#1");
         fixture.violates(NAME);
     }
+
+    #[test]
+    fn an_edit_may_store_the_same_value_again() {
+        let mut fixture = Fixture::new(3);
+        let command = fixture.sends("SET k #1");
+        fixture.set(1, "k", "#1");
+        fixture.sync(1);
+        fixture.answers(command, &Reply::Ok);
+        fixture.sends("SETRANGE k 1 1");
+        fixture.set(1, "k", "#1");
+        fixture.clean();
+    }
 }
