@@ -14,10 +14,6 @@ crate::tally::counted! {
         LocalAck,
         /// An unclean election has given up committed entries of the partition.
         AcceptedLoss,
-        /// A copy of a write is committed while its partition may be sealed.
-        Sealed,
-        /// A disk has the entry with an eventual record, but not yet the rest of that turn.
-        TurnPartlyDurable,
         /// A log was seen to jump under a leader that had just started, or by a resharding.
         LogTimeJumped,
         /// Such a jump, an eviction or a lost entry may have ended the lock of the last holder.
@@ -74,16 +70,10 @@ crate::tally::counted! {
         UnknownBackup,
         /// The keys of a leader changed in the turn in which it chose victims.
         EvictedAmidWrites,
-        /// A leader chose victims among more keys than it compares.
-        EvictedFromSample,
         /// The node of a client may lack the reports of a full node.
         FullUnheard,
-        /// A script has run while a full node could still make room.
-        ScriptAmidEviction,
         /// A new leader has gone on from another time than its log had reached.
         LogTimeSlipped,
-        /// A Unix time was converted by a logged offset of an older level, or one that locks froze.
-        LoggedOffset,
         /// Heartbeats have come late, so the clocks of other nodes seem slow.
         ClockHeardLate,
         /// The history does not tell which write of a key with a TTL was the last one.
@@ -96,12 +86,6 @@ crate::tally::counted! {
         CopyGone,
         /// An eventual key has changed in a turn that may have read or evicted it.
         KeyInFlux,
-        /// No batch has the record of an eventual SET.
-        RecordUnseen,
-        /// A backup has the eventual key that memory corruption hits.
-        CorruptibleKey,
-        /// A record has the same time as a string that lost to another type.
-        TiedWithFloor,
         /// A refused write is committed while its key may be locked, or an eviction spares a
         /// locked key.
         Locked,
@@ -111,8 +95,6 @@ crate::tally::counted! {
         LossWithoutTrace,
         /// A failover or a clock step has shifted the time of a log.
         LogTimeLagged,
-        /// A step of SCAN has visited as many keys as its client has asked for.
-        LongScan,
         /// A transaction that writes eventual keys has a command that needs the whole store.
         LongEventualTransaction,
         /// A range of an eventual sorted set leaves the view at once.
@@ -131,8 +113,6 @@ crate::tally::counted! {
         RepairAmidChanges,
         /// An eventual replica was amid a long change, or has lost its disk.
         ReplicaUnseen,
-        /// An undo fails for a burst of flushes, and some replica has got a snapshot.
-        MovedAmidBurst,
         /// A final test of blocked clients was too slow, or met an election or a new life.
         HandoverDisturbed,
         /// The client of a final check has lost its connection, or got no usable reply.
@@ -141,7 +121,5 @@ crate::tally::counted! {
         MigrationUnrecorded,
         /// A scenario uses an index or a query outside the vocabulary of the model.
         QueryUnknown,
-        /// The partitions had thousands of combinations of states while an aggregation waited.
-        TooManyStates,
     }
 }

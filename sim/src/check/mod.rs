@@ -310,7 +310,6 @@ impl Checkers {
                 if !is_astray && !self.keeps_wrong_keys(partition) {
                     self.exports.past.applied(view);
                 }
-                self.replies.follow_seal(partition, view.store());
                 self.owners.observe(view, &mut self.found);
                 self.ttl_kept.observe(at, node, view);
                 self.log_pace.observe(node, view, engine, &mut self.found);

@@ -50,11 +50,6 @@ impl Checkers {
     /// An engine follows a ring, which may have other partitions than the rings before.
     pub(super) fn follow_ring(&mut self, ring: &Arc<Ring>) {
         let sealing = ring.reshard().filter(|reshard| reshard.phase == Phase::Sealing);
-        if let Some(reshard) = sealing {
-            ring.partitioning()
-                .each_partition()
-                .for_each(|id| self.replies.seals(id, reshard.since));
-        }
         if let Some(newest) = self.ring.as_ref().filter(|newest| newest.epoch() >= ring.epoch()) {
             // It may have a resharding that was given up before any other engine saw it.
             self.cluster.follow(ring, &self.setup);

@@ -15,7 +15,7 @@ use crate::queue::Time;
 
 impl Clients<'_> {
     /// The next reply to a client acknowledges a write that may grow a key.
-    pub(crate) fn check_growth(&mut self, client: usize, key: Key<'_>, is_script: bool) {
+    pub(crate) fn check_growth(&mut self, client: usize, key: Key<'_>) {
         let state = &self.connections[client];
         let sizes = &self.connections.harm.sizes;
         let pending = state.pending.front().expect("it gets a reply");
@@ -31,7 +31,6 @@ impl Clients<'_> {
                 && rings().all(|ring| has_replica(ring, id_of(full), key))
                 && !rings().any(|ring| self.may_spare(ring, (client, key), full, since))
                 && !Excuse::FullUnheard.count_if(!is_heard())
-                && !Excuse::ScriptAmidEviction.count_if(is_script && sizes.may_evict(full, since))
         };
         if let Some(full) = (0..self.machines.nodes.len()).find(forbids) {
             let name = key.name.escape_ascii();

@@ -15,17 +15,19 @@ impl Clients<'_> {
         let ahead = unix_time_kept::believable_offsets(self.checkers.wall_clocks(), begun);
         let earliest = milliseconds(begun) + ahead.start();
         let latest = milliseconds(Moment(self.machines.now)) + ahead.end();
-        if time > latest
-            || time < earliest && !self.excuses_slow_clock(begun, earliest.abs_diff(time))
+        // A node that was cut off goes by the clocks that it has last heard, which were true once.
+        let may_be_old = time.abs_diff(latest) <= self.checkers.wall_clocks().spread();
+        let error = time.abs_diff(time.clamp(earliest, latest));
+        if error > 0 && !((time < earliest || may_be_old) && self.excuses_wrong_clock(begun, error))
         {
             let what = format!("a backup has the time {time}, and not {earliest} to {latest}");
             self.report_violation(unix_time_kept::NAME, what);
         }
     }
 
-    /// Whether late heartbeats explain that a leader has taken the clocks of the others for this
-    /// much slower than they were, at some moment from `since` on. Counts the excuse.
-    pub(crate) fn excuses_slow_clock(&self, since: Moment, millis: u64) -> bool {
+    /// Whether late or lost heartbeats explain that a leader has mistaken the clocks of the others
+    /// by this much, at some moment from `since` on. Counts the excuse.
+    pub(crate) fn excuses_wrong_clock(&self, since: Moment, millis: u64) -> bool {
         let nodes = 0..self.machines.nodes.len();
         let since = since.minus_ms(REMEMBERED_MS);
         let is_prompt =

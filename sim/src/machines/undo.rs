@@ -14,24 +14,14 @@ use crate::machines::export::{Source, survey};
 
 impl Context<'_> {
     /// Undoes the last flush of each keyspace of the model, by the files of some nodes.
-    pub(crate) fn undo_flushes(
-        &mut self,
-        nodes: &[usize],
-        is_settled: bool,
-        has_copies: bool,
-    ) -> Vec<Undo> {
+    pub(crate) fn undo_flushes(&mut self, nodes: &[usize], is_settled: bool) -> Vec<Undo> {
         let files: Vec<_> = nodes.iter().map(|node| self.copy_files(*node)).collect();
         let rings = files.iter().filter_map(|engines| survey(engines).ring);
         let ring = rings.max_by_key(Ring::epoch);
         let ring = ring.as_ref().unwrap_or(self.machines.rings.first());
         let engines: Vec<_> = files.iter().flatten().collect();
         let knows_all = is_settled && engines.iter().all(|it| it.disk.has_whole_history());
-        let undo = |keyspace| Undo {
-            keyspace,
-            shares: undo(&engines, ring, keyspace),
-            knows_all,
-            has_copies,
-        };
+        let undo = |keyspace| Undo { keyspace, shares: undo(&engines, ring, keyspace), knows_all };
         // A run without a workload is a scenario, whose clients may define indexes.
         let workload = &self.options.workload;
         let indexed = (workload.search || workload.clients == 0).then_some(INDEXED);

@@ -26,8 +26,6 @@ pub(crate) struct Timers {
     keys: Vec<TimerKey>,
     /// Their timer, once that write is acknowledged.
     timer: Option<Timer>,
-    /// Whether a script within one partition has set it while other keys there were locked.
-    has_passed_locks: bool,
 }
 
 #[derive(Debug)]
@@ -53,7 +51,7 @@ pub(crate) enum Form {
 /// The request that a reply belongs to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Awaited {
-    Write(Form, Expiry),
+    Write(Expiry),
     Read,
 }
 
@@ -98,10 +96,10 @@ impl Workload for Timers {
             Err(_) => unreachable!("workloads get only whole replies"),
         };
         match tag {
-            Awaited::Write(form, expiry) if replies == vec![Reply::Ok; self.keys.len()] => {
-                self.written(client, form, expiry, clients);
+            Awaited::Write(expiry) if replies == vec![Reply::Ok; self.keys.len()] => {
+                self.written(client, expiry, clients);
             }
-            Awaited::Write(..) => {}
+            Awaited::Write(_) => {}
             Awaited::Read => {
                 for (key, reply) in self.keys.iter().zip(replies) {
                     if let Reply::Integer(ttl) = reply {
@@ -141,7 +139,7 @@ impl Timers {
         let set = |key: &TimerKey| {
             format!("SET {} {} {option}", key.name, token(key.token).escape_ascii())
         };
-        self.send(client, form, set, Awaited::Write(form, expiry), clients);
+        self.send(client, form, set, Awaited::Write(expiry), clients);
         if waits {
             send_wait(client, clients);
         }
@@ -178,17 +176,13 @@ impl Timers {
         }
     }
 
-    fn written(&mut self, client: usize, form: Form, expiry: Expiry, clients: &mut Clients<'_>) {
+    fn written(&mut self, client: usize, expiry: Expiry, clients: &mut Clients<'_>) {
         let flight = clients.flight(client);
         self.timer = Some(Timer::new(expiry, flight, clients.checkers.wall_clocks()));
-        let home = self.keys[0].home;
-        self.has_passed_locks = matches!(form, Form::Script { .. })
-            && self.keys.iter().all(|key| key.home == home)
-            && clients.checkers.ttl_kept.clocks.of(home).locked_at >= flight.0;
         for TimerKey { name, token, .. } in &self.keys {
             clients.checkers.acknowledged(client as u32, *token);
             let key = Key { keyspace: Keyspace(0), name: name.as_bytes() };
-            clients.check_growth(client, key, matches!(form, Form::Script { .. }));
+            clients.check_growth(client, key);
         }
     }
 
@@ -222,17 +216,13 @@ impl Timers {
         let sent = timer.written.0;
         let size = error.unsigned_abs();
         let is_dated = matches!(timer.expiry, Expiry::AtUnixTime(_));
-        // Both the time of a log and its offset may be as wrong as any clock has been.
-        let offset_error = 2 * (clients.checkers.wall_clocks().spread() + logs.slipped());
         Excuse::Evicted.count_if(ttl == MISSING && losses.is_evicted_since(&key.name, sent))
             || losses.excuses(&key.name, (sent, Moment(clients.machines.now)))
             || Excuse::LastWriteUnknown
                 .count_if(ttl == MISSING && clients.is_dropped(key.name.as_bytes()))
             || Excuse::LogTimeSlipped.count_if(size <= logs.of(key.home).slipped - key.slipped_ms)
             || Excuse::PartitionReplaced.count_if(!clients.machines.partitioning().has(key.home))
-            || Excuse::LoggedOffset
-                .count_if(is_dated && self.has_passed_locks && size <= offset_error)
-            || is_dated && error > 0 && clients.excuses_slow_clock(sent, size)
+            || is_dated && error > 0 && clients.excuses_wrong_clock(sent, size)
     }
 }
 

@@ -33,8 +33,7 @@ impl World {
 
 fn undo(world: &mut World, nodes: &[usize], is_settled: bool) {
     if world.connections.follows_logs && world.connections.observed.may_be_flushed {
-        let has_copies = world.turns.copies > 0;
-        let undos = context!(world).undo_flushes(nodes, is_settled, has_copies);
+        let undos = context!(world).undo_flushes(nodes, is_settled);
         world.undos.0.extend(undos);
     }
 }

@@ -17,8 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::command::is_import;
 use driftless_core::engine::{part_of_batch, stamp_of};
-use driftless_core::store::Store;
-use driftless_core::{Epoch, Index, PartitionId, Stamp, Term, WallTime};
+use driftless_core::{Index, PartitionId, Stamp, Term, WallTime};
 
 use crate::check::Moment;
 use crate::check::as_modelled::LockSet;
@@ -76,10 +75,6 @@ pub(crate) struct ReplyMatchesCommit {
     blind: bool,
     /// By token, the writes of the log that carry it and were not skipped: their entries and ends.
     effects: BTreeMap<u32, BTreeSet<LogPosition>>,
-    /// The partitions that may refuse a write when they apply it, each with the epoch of its seal.
-    sealed: BTreeMap<PartitionId, Epoch>,
-    /// The writes among `effects` that were committed there.
-    under_seal: BTreeSet<LogPosition>,
     /// The locks with which committed logs end, and the writes that locks may have refused.
     locked: BTreeMap<PartitionId, Vec<LockSet>>,
     under_locks: BTreeSet<LogPosition>,
@@ -215,9 +210,6 @@ impl ReplyMatchesCommit {
                     let write = LogPosition { partition, index, place: end };
                     self.effects.entry(token).or_default().insert(write);
                     self.under_locks.extend(is_locked.then_some(write));
-                    if self.sealed.contains_key(&partition) {
-                        self.under_seal.insert(write);
-                    }
                 }
             }
         }
@@ -243,20 +235,6 @@ impl ReplyMatchesCommit {
     pub(in crate::check) fn roll_back(&mut self, partition: PartitionId, from: Index, now: Moment) {
         self.forget(partition, from);
         self.rollbacks.push((partition, from, now));
-    }
-
-    /// A ring asks for the seal of a partition.
-    pub(in crate::check) fn seals(&mut self, partition: PartitionId, epoch: Epoch) {
-        let latest = self.sealed.entry(partition).or_insert(epoch);
-        *latest = epoch.max(*latest);
-    }
-
-    /// Looks whether a replica has applied the end of a seal.
-    pub(in crate::check) fn follow_seal(&mut self, partition: PartitionId, store: &Store) {
-        let has_ended = |sealed: &Epoch| matches!(store.seal(), (epoch, false) if epoch > *sealed);
-        if self.sealed.get(&partition).is_some_and(has_ended) {
-            self.sealed.remove(&partition);
-        }
     }
 
     /// The write with a token has failed when it was applied.
@@ -285,9 +263,7 @@ impl ReplyMatchesCommit {
                         && from <= write.index
                         && operation.invoked_at <= at
                 });
-                Excuse::Sealed.count_if(self.under_seal.contains(write))
-                    || Excuse::Locked
-                        .count_if(operation.refused() && self.under_locks.contains(write))
+                Excuse::Locked.count_if(operation.refused() && self.under_locks.contains(write))
                     || Excuse::LostWrite.count_if(may_repeat)
             };
             let show =

@@ -49,8 +49,6 @@ struct Sample {
     least: u64,
     /// The bytes of the indexes of those keys.
     indexes: u64,
-    /// Whether it expects to free memory by itself.
-    may_evict: bool,
     /// The limits of its node.
     memory: u64,
     disk: u64,
@@ -120,10 +118,9 @@ impl Sizes {
         }
         let Capacity { memory, disk, .. } = *capacity;
         keys += overhead.saturating_sub(memory / OVERHEAD_PART / u64::from(engines));
-        let may_evict = engine.usage().evictable > 0;
         keys += eventual;
         all += eventual;
-        let sample = Sample { keys, all, least, indexes, may_evict, memory, disk };
+        let sample = Sample { keys, all, least, indexes, memory, disk };
         if series.samples.last().is_none_or(|(_, last)| *last != sample) {
             series.samples.push((now, sample));
         }
@@ -184,11 +181,6 @@ impl Sizes {
     /// Whether the disk of a node has had a limit at some time since then.
     pub(crate) fn has_had_disk_limit(&self, node: usize, since: Time) -> bool {
         self.since(node, since).flatten().any(|(_, it)| it.disk < u64::MAX)
-    }
-
-    /// Whether a node has expected to free memory by itself at some time since then.
-    pub(crate) fn may_evict(&self, node: usize, since: Time) -> bool {
-        self.since(node, since).flatten().any(|(_, it)| it.may_evict)
     }
 
     /// Whether the last process of a node was measured before some time.

@@ -31,8 +31,6 @@ use crate::rare::Rare;
 /// The start of the names of cold keys, and the number of digits after it.
 const COLD: &str = "{a}cold:";
 const DIGITS: usize = 5;
-/// A leader compares at least this many keys.
-const SAMPLE: usize = 64;
 /// A leader can tell which of two accesses this far apart came first.
 const RESOLUTION: Span = Span::millis(20);
 
@@ -208,9 +206,6 @@ impl Leader {
                     keys.push((value.expires_at, (keyspace, name.to_vec())));
                 }
             });
-        }
-        if Excuse::EvictedFromSample.count_if(keys.len() > SAMPLE) {
-            return Ok(());
         }
         // A locked key cannot be evicted, however cold it is.
         for locked in LockSet::of_store(view.store()).iter().chain(self.locks.values().flatten()) {

@@ -163,7 +163,6 @@ impl TurnWork {
         let removes_range =
             matches!(task, Task::Command { name, .. } if name.starts_with("zremrange"));
         match self.open.first().map_or(task, |outermost| outermost.task) {
-            Task::Command { name: "scan", .. } => Excuse::LongScan.count(),
             Task::Command { name: "ring|import", bytes } => {
                 self.patched = self.patched.max((visits - most).div_ceil(1 + bytes / PATCH_BYTES));
             }

@@ -76,5 +76,8 @@ pub(crate) fn leak(node: usize, engine: &Engine) -> Option<String> {
     let views = engine.partitions().filter_map(|partition| engine.view(partition));
     let kept: usize = views.map(|view| view.answer_bytes()).sum();
     let bytes = booked(engine.books()).saturating_sub(kept);
-    (bytes > 0).then(|| format!("`n{}` holds `{bytes}` bytes for clients that have left", node + 1))
+    let held = HOLDERS.map(|holder| (holder, engine.books().held(holder)));
+    let node = node + 1;
+    (bytes > 0)
+        .then(|| format!("`n{node}` holds `{bytes}` bytes for clients that have left; {held:?}"))
 }

@@ -40,7 +40,9 @@ impl Set {
 
 /// Checks a claim about a write.
 pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut Violations) {
-    let Some(first) = set.records(partition).next() else { return Excuse::RecordUnseen.count() };
+    let Some(first) = set.records(partition).next() else {
+        return found.report(NAME, || "no replica has written an acknowledged SET".into());
+    };
     if !set.records(partition).any(|written| holds(partition, written, claim)) {
         let disks = partition.replicas.iter().filter(|it| it.on_disk().knows(first.dot())).count();
         let claim = match claim {
@@ -53,10 +55,7 @@ pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut 
 
 /// Whether enough disks have had a record.
 fn holds(partition: &Partition, written: &Written, claim: Claim) -> bool {
-    let has = |replica: &&Replica| {
-        replica.on_disk().knows(written.dot())
-            || Excuse::TurnPartlyDurable.count_if(replica.entries.has_saved(written.dot()))
-    };
+    let has = |replica: &&Replica| replica.on_disk().knows(written.dot());
     let (disks, mut gone): (Vec<_>, Vec<_>) = partition.replicas.iter().partition(has);
     gone.retain(|it| it.unsure_at.max(it.handed_over.map(|(at, _)| at)) >= Some(written.at));
     // The target may have changed while the write waited.

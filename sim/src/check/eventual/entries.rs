@@ -1,23 +1,16 @@
 //! The entries of eventual replicas, read from the bytes that their engines write to disk.
-//! `core/src/wal/FORMAT.md` and `core/src/crdt/entry.rs` describe those.
+//! `core/src/wal/FORMAT.md` describes those.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 
 use driftless_core::bytes::{Malformed, Reader};
-use driftless_core::dots::{Dot, Seen};
 use driftless_core::{DiskOp, FileId, Index, Outputs, PartitionId};
 
 const KIND_ENTRY: u8 = 4;
-const BATCH: u8 = 0;
-const MERGED: u8 = 2;
 
-/// The latest entries of one replica.
+/// How far the log of one replica has grown.
 #[derive(Debug, Default)]
 pub(super) struct Entries {
-    /// Those behind the last turn that is durable as a whole.
-    recent: VecDeque<(Index, Vec<u8>)>,
-    durable: Index,
     pub(super) last: Index,
     /// Bytes of all entries so far.
     pub(super) bytes: u64,
@@ -25,45 +18,14 @@ pub(super) struct Entries {
 
 impl Entries {
     pub(super) fn add(&mut self, index: Index, entry: &[u8]) {
-        self.recent.push_back((index, entry.to_vec()));
         self.last = index;
         self.bytes += entry.len() as u64;
-    }
-
-    /// The entries up to `durable` are on disk, and those up to `whole` are of whole turns.
-    pub(super) fn sync(&mut self, whole: Index, durable: Index) {
-        while self.recent.pop_front_if(|(index, _)| *index <= whole).is_some() {}
-        self.durable = durable;
-    }
-
-    /// A process has ended, so later indexes may be written anew.
-    pub(super) fn stop(&mut self) {
-        self.recent.retain(|(index, _)| *index <= self.durable);
     }
 
     /// Its disk counts as lost. A node that is cut off for good goes on logging.
     pub(super) fn lose(&mut self) {
         *self = Self { bytes: self.bytes, ..Self::default() };
     }
-
-    /// Whether a durable entry behind the last whole turn has a dot.
-    pub(super) fn has_saved(&self, dot: Dot) -> bool {
-        let mut saved = self.recent.iter().filter(|(index, _)| *index <= self.durable);
-        saved.any(|(_, entry)| names(entry, dot) == Ok(true))
-    }
-}
-
-/// Whether an entry brings the record of a dot, or its removal.
-fn names(entry: &[u8], dot: Dot) -> Result<bool, Malformed> {
-    let mut reader = Reader::new(entry);
-    let mut encoded = Vec::new();
-    match reader.take(2)?[1] {
-        MERGED => return Ok(Seen::take(&mut reader)?.contains(dot)),
-        BATCH => _ = (Dot::take(&mut reader)?, reader.u64()?),
-        _ => {}
-    }
-    dot.put(&mut encoded);
-    Ok(reader.rest().windows(encoded.len()).any(|bytes| bytes == encoded))
 }
 
 /// Visits the entries that a turn writes to the log.
@@ -100,24 +62,4 @@ fn take_record(
         visit(PartitionId(partition), Index(index), body.bytes()?);
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use driftless_core::dots::Actor;
-
-    use super::*;
-
-    #[test]
-    fn only_the_durable_entries_of_a_turn_count() {
-        let dots = [1, 2].map(|sequence| Dot { actor: Actor(7), sequence });
-        let mut entries = Entries::default();
-        for dot in dots {
-            let mut repair = vec![1, 1];
-            dot.put(&mut repair);
-            entries.add(Index(dot.sequence), &repair);
-        }
-        entries.sync(Index(0), Index(1));
-        assert_eq!(dots.map(|dot| entries.has_saved(dot)), [true, false]);
-    }
 }

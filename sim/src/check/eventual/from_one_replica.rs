@@ -28,9 +28,6 @@ use crate::rare::Rare;
 /// The name in violations.
 const NAME: &str = "FromOneReplica";
 
-/// The only key that memory corruption hits.
-const CORRUPTIBLE: &[u8] = b"w";
-
 /// The eventual keys in the pages of a backup so far.
 #[derive(Debug)]
 pub(crate) struct EventualBackup {
@@ -232,9 +229,6 @@ impl<'a> Past<'a> {
 
     /// Why a backup may have a value of a key that none of the states has.
     fn excuse(self, place: &Place) -> Option<Excuse> {
-        if place.name.as_deref() == Some(CORRUPTIBLE) {
-            return Some(Excuse::CorruptibleKey);
-        }
         self.is_in_flux(place).then_some(Excuse::KeyInFlux)
     }
 }

@@ -90,22 +90,7 @@ fn excuse(partition: &Partition, value: &Written, rival: &Written) -> Option<Exc
     if rival.itself == Kept::Excused {
         return Some(Excuse::ReplicaGone);
     }
-    excuse_if_displaced(partition, value, rival)
-        .or_else(|| excuse_if_swept(partition, value, rival))
-}
-
-/// Why a floor may have lost its effect when another record took its place.
-fn excuse_if_displaced(partition: &Partition, value: &Written, floor: &Written) -> Option<Excuse> {
-    let rivals = || partition.ledger.rivals(value);
-    if !rivals().any(|other| other.displaces(floor)) {
-        return None;
-    }
-    // The tombstone that takes the place of a string is one tick below it (R20).
-    let is_heir = |it: &Written| {
-        it.record.content == RecordContent::Tombstone && it.record.time.0 + 1 == floor.record.time.0
-    };
-    let is_tied = floor.record.time.0 <= value.record.time.0 + 1;
-    (is_tied && rivals().any(is_heir)).then_some(Excuse::TiedWithFloor)
+    excuse_if_swept(partition, value, rival)
 }
 
 /// Why a floor may have been swept before it met the value.

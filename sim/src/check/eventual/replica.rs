@@ -148,7 +148,6 @@ impl Replica {
     pub(super) fn sync(&mut self, durable: Index) -> Option<(&State, &State)> {
         let later = self.states[self.passed + 1..].iter();
         let count = later.take_while(|state| state.last <= durable).count();
-        self.entries.sync(self.states[self.passed + count].last, durable);
         if count == 0 {
             return None;
         }
@@ -159,7 +158,6 @@ impl Replica {
 
     /// Its process has ended. Only the disk remains.
     pub(super) fn stop(&mut self, at: Moment) {
-        self.entries.stop();
         let on_disk = self.on_disk;
         self.removed.retain(|_, position| *position <= on_disk);
         self.passed = self.states.len();

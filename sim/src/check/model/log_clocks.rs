@@ -29,8 +29,6 @@ pub(crate) struct LogClock {
     pub(crate) ahead: i64,
     /// The sum of the milliseconds that it has gained or lost by new leaders.
     pub(crate) slipped: u64,
-    /// The last moment at which a replica had locks, which freeze the offset in the log.
-    pub(crate) locked_at: Moment,
 }
 
 impl LogClocks {
@@ -44,9 +42,6 @@ impl LogClocks {
         let (last, is_warm) =
             self.replicas.entry((node, view.partition)).or_insert((view.last, false));
         let has_grown = std::mem::replace(last, view.last) < view.last;
-        if view.store().has_locks() {
-            self.logs.entry(view.partition).or_default().locked_at = at;
-        }
         if view.role != Role::Leader {
             *is_warm |= has_grown && view.before < view.last;
             return;
@@ -72,11 +67,6 @@ impl LogClocks {
 
     pub(crate) fn of(&self, partition: PartitionId) -> LogClock {
         self.logs.get(&partition).copied().unwrap_or_default()
-    }
-
-    /// The sum of [`LogClock::slipped`] over all logs.
-    pub(crate) fn slipped(&self) -> u64 {
-        self.logs.values().map(|log| log.slipped).sum()
     }
 
     /// New partitions take over, and keys may lose this many milliseconds by that.

@@ -249,7 +249,7 @@ impl Eventual {
         if let (Some("SET"), Some(name), Reply::Ok) = (words.next(), words.next(), reply) {
             let keyspace = self.eventual_client(client).keyspace;
             let name = name.to_owned();
-            clients.check_growth(client, Key { keyspace, name: name.as_bytes() }, false);
+            clients.check_growth(client, Key { keyspace, name: name.as_bytes() });
         }
         clients.findings.eventual.answered(Moment(clients.machines.now), id, reply);
     }

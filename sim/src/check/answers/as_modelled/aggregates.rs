@@ -15,9 +15,6 @@ use crate::check::model::search::{Pipeline, Schema, Table};
 use crate::excuse::Excuse;
 use crate::rare::Rare;
 
-/// The combinations of states that are tried for one reply.
-const COMBINATIONS_MAX: usize = 2_048;
-
 /// The cursors whose last page has yet to come, by their numbers.
 #[derive(Debug, Default)]
 pub(super) struct Cursors(BTreeMap<i64, Pages>);
@@ -101,11 +98,7 @@ fn find<P: PartialEq, R: PartialEq + Debug>(
         });
         reply_of(&chosen.collect::<Vec<_>>())
     };
-    if (0..combinations.min(COMBINATIONS_MAX)).any(|number| reply(number) == *got) {
-        return Ok(());
-    }
-    if combinations > COMBINATIONS_MAX {
-        Excuse::TooManyStates.count();
+    if (0..combinations).any(|number| reply(number) == *got) {
         return Ok(());
     }
     Err(format!("one such as `{:?}`", reply(combinations - 1)))

@@ -6,7 +6,6 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use driftless_core::offline::WhichFlush;
 use driftless_core::{Index, PartitionId, Term};
 
 use super::AsModelled;
@@ -28,8 +27,6 @@ pub(crate) struct Undo {
     pub(crate) shares: Result<Vec<Share>, String>,
     /// Whether it had every file that was ever written, and no write was under way.
     pub(crate) knows_all: bool,
-    /// Whether any replica has got a snapshot, and so has no history before that.
-    pub(crate) has_copies: bool,
 }
 
 impl fmt::Display for Undo {
@@ -85,13 +82,7 @@ impl AsModelled {
         let (serving, _) = self.partitionings.last().expect("there is a first one");
         for id in serving.each_partition() {
             let logged = flushes(&self.logs[&id], undo.keyspace).filter(|it| !it.is_in_script);
-            let mut logged: Vec<_> = logged.collect();
-            let Some(Flush { index, now, .. }) = logged.pop() else { continue };
-            let is_burst = logged.last().is_some_and(|it| now - it.now <= WhichFlush::BURST_MS);
-            if Excuse::MovedAmidBurst.count_if(is_burst && undo.has_copies && undo.shares.is_err())
-            {
-                return Ok(());
-            }
+            let Some(Flush { index, .. }) = logged.last() else { continue };
             let flush = format!("p{} has one at index {}", id.0, index.0);
             let shares = undo.shares.as_ref();
             let shares = shares.map_err(|why| format!("an undo fails with {why}; {flush}"))?;
