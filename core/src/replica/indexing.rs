@@ -78,14 +78,14 @@ impl Indexing {
     }
 
     /// Whether the keys have an index, or an unapplied entry defines one.
-    fn expects_index(&mut self, base: &Base) -> bool {
+    fn expects_index(&mut self, base: &Base, settled: Index) -> bool {
         let log = &base.raft().log;
         let operations = self.operations.get_or_insert_with(|| Operations::within(SEARCHED_BYTES));
         let has_index = |index| {
             let batch = log.entry(index).and_then(|(_, bytes)| operations.of(bytes));
             batch.is_some_and(|(_, mut all)| all.any(|it| command::changes_indexes(it.bytes)))
         };
-        let mut unseen = (self.searched.max(base.applied()).next().0..=log.last().0).map(Index);
+        let mut unseen = (self.searched.max(settled).next().0..=log.last().0).map(Index);
         self.searched = log.last();
         let has_catalog = base.store.get(INDEXES).is_some();
         self.has_logged_index = self.has_logged_index || !has_catalog && unseen.any(has_index);
@@ -167,6 +167,7 @@ impl Replica {
 
     /// Notices how far the load is.
     pub(crate) fn review_load(&mut self, context: &Context<'_>) {
+        let (settled, _) = self.settled();
         let Self { base, indexing, lag, .. } = self;
         let raft = base.raft();
         // An entry of this term may be old too, if the replica was down for long.
@@ -178,7 +179,7 @@ impl Replica {
         }
         let is_behind = !base.store.has_met_old_indexes();
         let expects_commit = is_behind && indexing.expects_commit(base, context);
-        indexing.awaits_replay = is_behind && indexing.expects_index(base);
+        indexing.awaits_replay = is_behind && indexing.expects_index(base, settled);
         indexing.is_replaying = indexing.awaits_replay && expects_commit;
     }
 

@@ -190,21 +190,21 @@ impl Replica {
         }
         let owes_parts = self.base.owes_parts(context);
         let has_successor = !owes_parts && self.base.raft.transfer(&mut context.raft());
-        if has_successor {
-            return;
-        }
-        if owes_parts || self.channels.owes_events(&self.base, context) {
+        // A transfer expires if a long write holds it up, so it may have to begin again.
+        if has_successor || owes_parts || self.channels.owes_events(&self.base, context) {
             self.retires_in = Some(self.base.raft.term());
         } else {
             self.resign(context);
         }
     }
 
-    /// Retires at the end of a turn, unless events or a large write still hold that up.
+    /// Retires at the end of a turn, unless a transfer is under way, or events or a large write
+    /// still hold that up.
     #[cold]
     pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let is_held_up =
-            self.channels.owes_events(&self.base, context) || self.base.owes_parts(context);
+        let is_held_up = self.base.raft.leading().is_some_and(|leading| leading.transferring())
+            || self.channels.owes_events(&self.base, context)
+            || self.base.owes_parts(context);
         if !is_held_up && self.retires_in.take() == Some(self.base.raft.term()) {
             self.retire(context);
             // A former leader gives its waiting commands back.

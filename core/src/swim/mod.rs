@@ -150,7 +150,7 @@ impl Swim {
         for update in &datagram.updates {
             self.on_update(from, update, out);
         }
-        self.seeds.heard(from, header.node, &self.view);
+        self.seeds.heard(from, header.node, header.incarnation, &self.view);
         let subject = self.check_sender(from, header, &datagram.message, out);
         self.dispatch(header.node, from, subject, datagram.message, out);
     }

@@ -123,7 +123,7 @@ impl Swim {
         updates: &[Update<'_>],
         out: &mut ClusterOutputs,
     ) {
-        self.seeds.heard(from, self.config.node, &self.view);
+        self.seeds.heard(from, self.config.node, incarnation, &self.view);
         if let Some(update) = updates.iter().find(|update| update.node == self.config.node) {
             self.on_own_update(None, update, out);
         }

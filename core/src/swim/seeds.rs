@@ -58,8 +58,12 @@ impl Seeds {
         self.next_at = Some(self.next_at.map_or(now, |at| at.min(now)));
     }
 
-    /// Notes that `node` sent a datagram from the address `from`.
-    pub(crate) fn heard(&mut self, from: SocketAddr, node: NodeId, view: &View) {
+    /// Notes that an incarnation of `node` sent a datagram from the address `from`.
+    pub(crate) fn heard(&mut self, from: SocketAddr, node: NodeId, incarnation: u64, view: &View) {
+        // A late datagram does not show where that node is now.
+        if view.member(node).is_some_and(|member| member.incarnation > incarnation) {
+            return;
+        }
         for seed in self.seeds.iter_mut().filter(|seed| seed.address == from) {
             seed.sender = view.member(node).map(|member| (node, member.address));
         }

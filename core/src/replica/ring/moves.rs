@@ -80,6 +80,8 @@ impl Replica {
     ) -> Self {
         let mut replica = Self::recover(id, context.config, context.ring, found, context.now);
         replica.base.raft.begin(&mut context.raft());
+        // It has missed the ring, which may show that it is an old copy.
+        replica.row_changed(context);
         replica
     }
 
