@@ -191,7 +191,7 @@ impl Timers {
         Rare::TimerAcrossJudged.count_if(key.home != self.keys[0].home);
         let error =
             timer.error(ttl, clients.flight(client), clients.checkers.setup().clock_errors.ppm);
-        if error != 0 && !self.is_excused((timer, key), ttl, error, clients) {
+        if error != 0 && !Self::is_excused((timer, key), ttl, error, clients) {
             let name = &key.name;
             let expiry = timer.expiry;
             let sent = timer.written.0.0 / MS;
@@ -205,7 +205,6 @@ impl Timers {
 
     /// Whether something explains that a reply to `PTTL` is off by `error` milliseconds.
     fn is_excused(
-        &self,
         (timer, key): (&Timer, &TimerKey),
         ttl: i64,
         error: i64,
