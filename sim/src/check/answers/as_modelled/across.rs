@@ -15,7 +15,7 @@ use driftless_core::command::Scope;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::resp::{Value, decode};
 
-use super::fits::Way;
+use super::fits::{Way, is_too_large};
 use super::judge::describe;
 use super::locks::{BatchId, Call, Finished, LogTime, part};
 use super::log::Log;
@@ -71,6 +71,8 @@ impl Reply {
         let mut search = Search { reply: self, got: &got, logs, forms, answers: Vec::new() };
         if batches.values().any(|batch| search.is_explained_by(batch))
             || self.is_spread && search.is_read_at_one_moment()
+            // A transaction whose reply is too large has no effect.
+            || is_too_large(&got) && search.answers.iter().any(|it| self.way.fits(it, &got))
             || Excuse::LogNotFollowed.count_if(logs.values().any(|log| log.is_lost))
         {
             return Ok(());

@@ -7,6 +7,8 @@ use crate::check::model::database::{Answer, Order, Shape, payload};
 /// The errors for answers over a limit, up to that limit.
 const LIMIT_ERRORS: [&str; 2] =
     ["ERR the answer would have more than ", "ERR the answers of a transaction have at most "];
+/// No run has a lower limit of results. The refusal of a coordinator does not name its own.
+const LEAST_RESULT_LIMIT: usize = 64 << 10;
 
 /// The way that an answer has taken to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,8 +111,16 @@ impl Way {
     }
 }
 
+/// Whether a coordinator has refused a transaction for its size.
+pub(super) fn is_too_large(got: &Value<'_>) -> bool {
+    matches!(got, Value::Error(text) if text.starts_with(b"ERR the transaction is too large"))
+}
+
 /// Whether `got` is an error that names a limit on answers, and `bytes` exceeds that limit.
 fn is_past_limit(bytes: usize, got: &Value<'_>) -> bool {
+    if is_too_large(got) {
+        return bytes > LEAST_RESULT_LIMIT;
+    }
     let Value::Error(text) = got else { return false };
     let limit = LIMIT_ERRORS.iter().find_map(|start| text.strip_prefix(start.as_bytes()));
     let limit = limit.and_then(|rest| str::from_utf8(rest).ok()?.split_once(" bytes"));
