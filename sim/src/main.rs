@@ -69,7 +69,7 @@ enum Command {
         #[command(flatten)]
         view: View,
     },
-    /// Plays many seeds and stops at the first violation.
+    /// Plays many seeds. Stops once one breaks safety, or more than one in 5,000 breaks a bound.
     Swarm(Swarm),
     /// Plays one state machine against an adversary. Shrinks and prints the first violation.
     Small(Small),
@@ -225,6 +225,7 @@ fn one(seed: u64, changes: &Changes, prints: bool, view: &View) -> Result<ExitCo
     let with = planted::chosen().map_or_default(|name| format!(" --bug {name}"));
     view.draw(&trace, &format!("run --seed {seed}{}{with}", changes.words()), &pairs(settings))?;
     let Some(finding) = outcome.failed else { return Ok(ExitCode::SUCCESS) };
+    say!("the run breaks {}:", if finding.is_of_bound() { "a bound" } else { "safety" });
     say!("VIOLATION {}: {}", finding.checker, finding.what);
     Ok(ExitCode::FAILURE)
 }

@@ -81,17 +81,17 @@ const CLUSTER: &[Row] = &[
     special(
         "factor",
         |it| Some(it.factor.show()),
-        |it, word| usize::read(word).map(|factor| it.factor = factor.max(1)),
+        |it, word| count(word, usize::MAX).map(|factor| it.factor = factor),
     ),
     special(
         "partitions",
         |it| Some(it.partitions.show()),
-        |it, word| u32::read(word).map(|count| it.partitions = count.max(1)),
+        |it, word| count(word, u32::MAX as usize).map(|count| it.partitions = count as u32),
     ),
     special(
         "engines",
         |it| Some(it.engines.show()),
-        |it, word| usize::read(word).map(|count| it.engines = count.clamp(1, MOST_ENGINES) as u8),
+        |it, word| count(word, MOST_ENGINES).map(|count| it.engines = count as u8),
     ),
     row!("reads", reads),
     row!("fsync", fsync),
@@ -298,6 +298,14 @@ const WORKLOAD: &[Row] = &[
     row!("levels", "eventual_clients", workload.eventual => levels),
     row!("changes_kind", "eventual_clients", workload.eventual => changes_kind),
 ];
+
+fn count(word: &str, most: usize) -> Result<usize, String> {
+    match usize::read(word)? {
+        0 => Err("it must be at least 1".into()),
+        count if count > most => Err(format!("it must be at most {most}")),
+        count => Ok(count),
+    }
+}
 
 fn set_nodes(options: &mut Options, word: &str) -> Result<(), String> {
     let nodes = Some(usize::read(word)?).filter(|nodes| (1..=MOST_NODES).contains(nodes));
