@@ -5,6 +5,7 @@ use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::{Index, NodeId, Term};
 use crate::peers::Missed;
+use crate::raft::Leading;
 use crate::replica::{Outbox, Replica};
 use crate::wal::Durable;
 
@@ -202,7 +203,7 @@ impl Replica {
     /// still hold that up.
     #[cold]
     pub(super) fn resume_retiring(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let is_held_up = self.base.raft.leading().is_some_and(|leading| leading.transferring())
+        let is_held_up = self.base.raft.leading().is_some_and(Leading::transferring)
             || self.channels.owes_events(&self.base, context)
             || self.base.owes_parts(context);
         if !is_held_up && self.retires_in.take() == Some(self.base.raft.term()) {
