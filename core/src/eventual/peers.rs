@@ -44,6 +44,8 @@ pub(super) struct RowPeer {
     said: Option<SummaryHead>,
     summaries: u32,
     merged: Option<Merged>,
+    /// [`super::log::Log::bytes`] when that summary was merged, or else when it joined the row.
+    settled_bytes: u64,
     /// A summary of it was merged since its messages were last in doubt.
     is_current: bool,
     /// It has all dots of the actor here on disk, up to this one.
@@ -73,12 +75,10 @@ struct Goal {
 pub(super) struct Merged {
     pub(super) wall: WallTime,
     pub(super) seen: Seen,
-    /// [`super::log::Log::bytes`] at that time.
-    pub(super) log_bytes: u64,
 }
 
 impl RowPeer {
-    fn new(node: NodeId) -> Self {
+    fn new(node: NodeId, log_bytes: u64) -> Self {
         let said = None;
         let merged = None;
         let repeat_at = None;
@@ -87,6 +87,7 @@ impl RowPeer {
             said,
             summaries: 0,
             merged,
+            settled_bytes: log_bytes,
             is_current: false,
             has: 0,
             synced: 0,
@@ -104,6 +105,10 @@ impl RowPeer {
 
     pub(super) fn merged(&self) -> Option<&Merged> {
         self.merged.as_ref()
+    }
+
+    pub(super) fn settled_bytes(&self) -> u64 {
+        self.settled_bytes
     }
 
     pub(super) fn is_current(&self) -> bool {
@@ -205,11 +210,11 @@ impl RowPeers {
     }
 
     /// Takes the nodes of a row. After a new target, all have to say again how far they are.
-    pub(super) fn follow(&mut self, row: Row<'_>, me: NodeId) {
+    pub(super) fn follow(&mut self, row: Row<'_>, me: NodeId, log_bytes: u64) {
         self.list.retain(|peer| row.has(peer.node));
         for node in row.nodes().filter(|node| *node != me) {
             if self.get_mut(node).is_none() {
-                self.list.push(RowPeer::new(node));
+                self.list.push(RowPeer::new(node, log_bytes));
             }
         }
         if core::mem::replace(&mut self.epoch, row.epoch) != row.epoch {
@@ -256,9 +261,10 @@ impl RowPeers {
         peer.summaries % THOROUGH_EVERY == 0
     }
 
-    pub(super) fn note_merged(&mut self, from: NodeId, merged: Merged) {
+    pub(super) fn note_merged(&mut self, from: NodeId, merged: Merged, log_bytes: u64) {
         if let Some(peer) = self.get_mut(from) {
             peer.merged = Some(merged);
+            peer.settled_bytes = log_bytes;
             peer.is_current = peer.said.is_some();
         }
     }

@@ -382,8 +382,7 @@ impl EventualReplica {
         let row = context.ring.row(self.id);
         let event = Event::Merged { partition: self.id, node: from, actor, last, whole: is_whole };
         context.out.events.push(event);
-        let merged = Merged { wall, seen: offer.seen, log_bytes: self.log.bytes() };
-        self.peers.note_merged(from, merged);
+        self.peers.note_merged(from, Merged { wall, seen: offer.seen }, self.log.bytes());
         self.backlog.report(from, actor);
         self.sweeper.make_due();
         if has_changed {
@@ -422,7 +421,7 @@ impl EventualReplica {
 impl EventualReplica {
     /// Follows the row in the ring.
     pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
-        self.peers.follow(context.ring.row(self.id), context.config.node);
+        self.peers.follow(context.ring.row(self.id), context.config.node, self.log.bytes());
         self.sweeper.follow_ring(&self.rounds, self.log.bytes(), context);
         if self.standing.keeps_corrupt(&self.peers, context) {
             self.crdt.accept_records();

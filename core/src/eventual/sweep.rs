@@ -183,7 +183,7 @@ impl Sweeper {
         let mut seen_by_peers = Vec::new();
         let mut is_early = false;
         for peer in peers.iter() {
-            let unsettled = log_bytes - peer.merged().map_or(0, |merged| merged.log_bytes);
+            let unsettled = log_bytes - peer.settled_bytes();
             let is_too_much = unsettled > config.limits.unsettled_bytes;
             if is_too_much && !context.peers.connected(peer.node()) {
                 is_early = true;

@@ -1,7 +1,8 @@
 //! The three limits that let a sweep go on without its peers (R14, R18). The checkers compare them
 //! with what they have seen. Whether the replica calls its sweep early does not matter.
 //!
-//! Finds, with `LastWriteWins` and `ExpiryIsInformed`: `SweptEarlyWithoutNeed`.
+//! Finds, with `LastWriteWins` and `ExpiryIsInformed`: `SweptEarlyWithoutNeed`,
+//! `NewPeerIsOverdue`.
 
 use driftless_core::NodeId;
 use driftless_core::crdt::RecordContent;
@@ -42,7 +43,7 @@ impl SweepLimits {
         view.crdt.tombstones() + gone as u64 > self.tombstones / replicas.max(1) as u64
     }
 
-    /// Whether a replica has logged too much since it last merged a summary of some peer.
+    /// Whether a replica has logged too much since some peer's last summary, or its joining.
     pub(super) fn has_waited_enough(
         self,
         (partition, view): (&Partition, &EventualView<'_>),

@@ -106,7 +106,7 @@ impl EventualCheckers {
         if !self.begin(at, node, engine) {
             return;
         }
-        self.read_logs(node, out);
+        self.read_logs(node, engine, out);
         let mut added = Vec::new();
         let mut evicted = Vec::new();
         let mut removed = Vec::new();
@@ -284,7 +284,13 @@ impl EventualCheckers {
     }
 
     /// Follows the logs of an engine's replicas.
-    fn read_logs(&mut self, node: NodeId, out: &Outputs) {
+    fn read_logs(&mut self, node: NodeId, engine: &Engine, out: &Outputs) {
+        for view in engine.eventual_views() {
+            let replica = self.partition(view.partition).replica_mut(node);
+            for peer in engine.ring().row(view.partition).nodes() {
+                replica.merged_at.entry(peer).or_insert(replica.entries.bytes);
+            }
+        }
         for event in &out.events {
             if let Event::Merged { partition, node: peer, .. } = *event {
                 let replica = self.partition(partition).replica_mut(node);

@@ -80,7 +80,7 @@ pub(super) struct Replica {
     on_disk: usize,
     passed: usize,
     pub(super) entries: Entries,
-    /// By peer: the bytes of its entries before it last merged a summary of that peer.
+    /// By peer: the bytes of its entries before that peer joined, or its last summary was merged.
     pub(super) merged_at: BTreeMap<NodeId, u64>,
     /// The records that it has held and removed, with the position of the first state without each.
     removed: BTreeMap<Dot, usize>,
