@@ -83,6 +83,8 @@ pub(crate) struct Client {
     pub(crate) keyspace: Keyspace,
     /// The user that it is logged in as.
     pub(crate) user: Option<u8>,
+    /// When its oldest command last waited to be admitted by the engine.
+    pub(crate) held_at: Time,
     /// When it got its last answer.
     pub(crate) answered_at: Time,
     /// The same for a write.

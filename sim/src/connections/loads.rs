@@ -39,7 +39,8 @@ impl Clients<'_> {
             let counts = spec.name == "ft.info" && scan.is_described_by(reply);
             lasts && (counts || writes && self.knows_of(scan, client, pending))
         };
-        let Some(scan) = self.connections.loads.scans().find(forbids) else { return };
+        let scan = self.connections.loads.scans(self.machines.now).find(forbids);
+        let Some(scan) = scan else { return };
         let what = format!(
             "client {client} succeeds with {}, while n{} loads an index of p{}",
             spec.name,

@@ -51,7 +51,8 @@ impl Clients<'_> {
         );
         self.report_finding(verdict);
         self.check_search(client, pending, answer);
-        if let Some((missed, what)) = self.connections.model.missed.take() {
+        if let Some((mut missed, what)) = self.connections.model.missed.take() {
+            missed.ready = missed.ready.max(Moment(self.connections[client].held_at));
             match self.excuse_timeout(node, &missed) {
                 Some(reason) => reason.count(),
                 None => self.report_violation(as_modelled::NAME, what),

@@ -91,6 +91,12 @@ impl World {
             .for_each(|(client, count)| call!(Turn::shared_sent(&mut turn, client, count)));
         heap.inspect(|heap| call!(Turn::heap(&mut turn, *heap)));
         report_unsent((node, now), &self.machines.network, &mut state.sends, &mut turn);
+        for (id, _) in &state.stalled {
+            let client = &mut self.connections[id.0 as usize];
+            if state.stalled.iter().filter(|it| it.0 == *id).count() == client.pending.len() {
+                client.held_at = now;
+            }
+        }
         let mut player = Player {
             node: id_of(node),
             turn: &mut turn,

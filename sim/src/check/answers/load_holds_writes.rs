@@ -46,6 +46,8 @@ struct Load {
     has_caught_up: bool,
     /// Since when it leads with such an index.
     leads_since: Option<Time>,
+    /// Its hold may end then, unless it has committed.
+    holds_until: Time,
     may_hold: bool,
 }
 
@@ -96,6 +98,9 @@ impl Loads {
         let since =
             load.leads_since.filter(|since| load.has_caught_up || now < since + BEFORE_COMMIT);
         let scans = leads && !load.has_starved && !load.old.is_empty();
+        if load.leads_since.is_none() {
+            load.holds_until = now + BEFORE_COMMIT;
+        }
         load.leads_since = scans.then(|| since.unwrap_or(now));
         load.has_caught_up = view.has_caught_up();
 
@@ -107,10 +112,13 @@ impl Loads {
     }
 
     /// The leaders that scanned when they were last seen.
-    pub(crate) fn scans(&self) -> impl Iterator<Item = Scan<'_>> {
-        self.replicas.iter().filter_map(|(&(node, partition), load)| {
-            Some(Scan { node, partition, since: load.leads_since?, names: &load.old })
-        })
+    pub(crate) fn scans(&self, now: Time) -> impl Iterator<Item = Scan<'_>> {
+        let holds = move |load: &Load| load.has_caught_up || now < load.holds_until;
+        self.replicas.iter().filter(move |(_, load)| holds(load)).filter_map(
+            |(&(node, partition), load)| {
+                Some(Scan { node, partition, since: load.leads_since?, names: &load.old })
+            },
+        )
     }
 
     /// Whether any replica may have been a cause of `LOADING` since then.
