@@ -91,6 +91,8 @@ crate::tally::counted! {
         Locked,
         /// No replica has ended a turn with the last entry of an export applied.
         ExportedStateUnseen,
+        /// An undo fails, and no replica may have logged all flushes that count as one.
+        BurstOutlivedReplicas,
         /// A disk has lost acknowledged writes, and its files do not show that.
         LossWithoutTrace,
         /// A failover or a clock step has shifted the time of a log.

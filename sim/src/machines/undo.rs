@@ -21,7 +21,15 @@ impl Context<'_> {
         let ring = ring.as_ref().unwrap_or(self.machines.rings.first());
         let engines: Vec<_> = files.iter().flatten().collect();
         let knows_all = is_settled && engines.iter().all(|it| it.disk.has_whole_history());
-        let undo = |keyspace| Undo { keyspace, shares: undo(&engines, ring, keyspace), knows_all };
+        let stays = |id, node| {
+            let mut rings = self.machines.rings.all().filter(|it| it.has(id));
+            rings.all(|it| it.row(id).target.contains(node))
+        };
+        let has_moved = |id: &_| !ring.row(*id).target.iter().any(|node| stays(*id, node));
+        let undo = |keyspace| {
+            let moved = ring.partitioning().each_partition().filter(has_moved).collect();
+            Undo { keyspace, shares: undo(&engines, ring, keyspace), knows_all, moved }
+        };
         // A run without a workload is a scenario, whose clients may define indexes.
         let workload = &self.options.workload;
         let indexed = (workload.search || workload.clients == 0).then_some(INDEXED);

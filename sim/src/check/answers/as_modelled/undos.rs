@@ -6,6 +6,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use driftless_core::offline::WhichFlush;
 use driftless_core::{Index, PartitionId, Term};
 
 use super::AsModelled;
@@ -27,6 +28,8 @@ pub(crate) struct Undo {
     pub(crate) shares: Result<Vec<Share>, String>,
     /// Whether it had every file that was ever written, and no write was under way.
     pub(crate) knows_all: bool,
+    /// The partitions that no node has held all the time.
+    pub(crate) moved: Vec<PartitionId>,
 }
 
 impl fmt::Display for Undo {
@@ -82,11 +85,17 @@ impl AsModelled {
         let (serving, _) = self.partitionings.last().expect("there is a first one");
         for id in serving.each_partition() {
             let logged = flushes(&self.logs[&id], undo.keyspace).filter(|it| !it.is_in_script);
-            let Some(Flush { index, .. }) = logged.last() else { continue };
+            let logged: Vec<_> = logged.collect();
+            let Some((Flush { index, now, .. }, earlier)) = logged.split_last() else { continue };
+            let is_burst = earlier.last().is_some_and(|it| now - it.now <= WhichFlush::BURST_MS);
+            let is_spread = is_burst && undo.moved.contains(&id);
+            if Excuse::BurstOutlivedReplicas.count_if(undo.shares.is_err() && is_spread) {
+                return Ok(());
+            }
             let flush = format!("p{} has one at index {}", id.0, index.0);
             let shares = undo.shares.as_ref();
             let shares = shares.map_err(|why| format!("an undo fails with {why}; {flush}"))?;
-            if !shares.iter().any(|it| it.partition == id && *it.entries.end() >= index) {
+            if !shares.iter().any(|it| it.partition == id && it.entries.end() >= index) {
                 return Err(format!("an undo misses the last flush; {flush}"));
             }
         }
