@@ -91,7 +91,7 @@ crate::tally::counted! {
         Locked,
         /// No replica has ended a turn with the last entry of an export applied.
         ExportedStateUnseen,
-        /// An undo fails, and no replica may have logged all flushes that count as one.
+        /// An undo fails for a burst of flushes, and all replicas of the partition have moved.
         BurstOutlivedReplicas,
         /// A disk has lost acknowledged writes, and its files do not show that.
         LossWithoutTrace,

@@ -91,6 +91,7 @@ impl World {
             .for_each(|(client, count)| call!(Turn::shared_sent(&mut turn, client, count)));
         heap.inspect(|heap| call!(Turn::heap(&mut turn, *heap)));
         report_unsent((node, now), &self.machines.network, &mut state.sends, &mut turn);
+        // If all commands of a client are stalled, so is its oldest.
         for (id, _) in &state.stalled {
             let client = &mut self.connections[id.0 as usize];
             if state.stalled.iter().filter(|it| it.0 == *id).count() == client.pending.len() {

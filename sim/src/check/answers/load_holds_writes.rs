@@ -46,7 +46,7 @@ struct Load {
     has_caught_up: bool,
     /// Since when it leads with such an index.
     leads_since: Option<Time>,
-    /// Its hold may end then, unless it has committed.
+    /// Until then it holds writes back even without a commit in its term.
     holds_until: Time,
     may_hold: bool,
 }

@@ -43,7 +43,7 @@ impl SweepLimits {
         view.crdt.tombstones() + gone as u64 > self.tombstones / replicas.max(1) as u64
     }
 
-    /// Whether a replica has logged too much since some peer's last summary, or its joining.
+    /// Whether a replica has logged too much since some peer joined or its summary was merged.
     pub(super) fn has_waited_enough(
         self,
         (partition, view): (&Partition, &EventualView<'_>),

@@ -85,9 +85,9 @@ impl AsModelled {
         let (serving, _) = self.partitionings.last().expect("there is a first one");
         for id in serving.each_partition() {
             let logged = flushes(&self.logs[&id], undo.keyspace).filter(|it| !it.is_in_script);
-            let logged: Vec<_> = logged.collect();
-            let Some((Flush { index, now, .. }, earlier)) = logged.split_last() else { continue };
-            let is_burst = earlier.last().is_some_and(|it| now - it.now <= WhichFlush::BURST_MS);
+            let mut logged: Vec<_> = logged.collect();
+            let Some(Flush { index, now, .. }) = logged.pop() else { continue };
+            let is_burst = logged.last().is_some_and(|it| now - it.now <= WhichFlush::BURST_MS);
             let is_spread = is_burst && undo.moved.contains(&id);
             if Excuse::BurstOutlivedReplicas.count_if(undo.shares.is_err() && is_spread) {
                 return Ok(());
@@ -95,7 +95,7 @@ impl AsModelled {
             let flush = format!("p{} has one at index {}", id.0, index.0);
             let shares = undo.shares.as_ref();
             let shares = shares.map_err(|why| format!("an undo fails with {why}; {flush}"))?;
-            if !shares.iter().any(|it| it.partition == id && it.entries.end() >= index) {
+            if !shares.iter().any(|it| it.partition == id && *it.entries.end() >= index) {
                 return Err(format!("an undo misses the last flush; {flush}"));
             }
         }
